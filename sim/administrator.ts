@@ -5,8 +5,8 @@
 // Each round uses a new key, so that a call with an unknown outcome cannot affect later rounds.
 
 import { Random } from "../src/base/random.ts";
+import { CommandField } from "../src/store/member/apply/command-field.ts";
 import type { MemberReplica } from "../src/store/member/replica/member-replica.ts";
-import { CommandField } from "../src/store/member/replica/replica.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
 import { Permission_Type } from "../src/wire/generated/auth.ts";
 import {

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from "vitest";
-import { CommandField } from "../src/store/member/replica/replica.ts";
+import { CommandField } from "../src/store/member/apply/command-field.ts";
 import { PutRequest, PutResponse } from "../src/wire/generated/rpc.ts";
 import { ScriptedCluster } from "./scripted-cluster.ts";
 

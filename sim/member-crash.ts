@@ -9,7 +9,7 @@ import assert from "node:assert/strict";
 import { updateCrc32c } from "../src/base/encoding/crc32c.ts";
 import { Random } from "../src/base/random.ts";
 import { systemError } from "../src/io/testing/memory-disk.ts";
-import { CommandField } from "../src/store/member/replica/replica.ts";
+import { CommandField } from "../src/store/member/apply/command-field.ts";
 import {
   bytes,
   type Command,

@@ -2,8 +2,8 @@
 // handles.
 
 import { asBuffer } from "../src/base/bytes.ts";
+import { CommandField } from "../src/store/member/apply/command-field.ts";
 import type { MemberReplica } from "../src/store/member/replica/member-replica.ts";
-import { CommandField } from "../src/store/member/replica/replica.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
 import { Event, KeyValue } from "../src/wire/generated/kv.ts";
 import {

@@ -3,7 +3,7 @@
 
 import { expect, it, onTestFinished } from "vitest";
 import { Random } from "../../src/base/random.ts";
-import { CommandField } from "../../src/store/member/replica/replica.ts";
+import { CommandField } from "../../src/store/member/apply/command-field.ts";
 import { dump, putCommand } from "../../src/store/member/testing/member-world.ts";
 import { AlarmRequest } from "../../src/wire/generated/rpc.ts";
 import { byLength } from "../../test/support/length.ts";

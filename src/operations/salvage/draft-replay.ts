@@ -5,8 +5,8 @@
 import { assert } from "../../base/assert.ts";
 import { asBuffer, latin1, latin1Bytes } from "../../base/bytes.ts";
 import { AuthKey, maxNameBytes } from "../../store/auth/auth-rows.ts";
+import { CommandField } from "../../store/member/apply/command-field.ts";
 import { needsValue } from "../../store/member/apply/compare.ts";
-import { CommandField } from "../../store/member/replica/replica.ts";
 import { Store } from "../../store/mvcc/store.ts";
 import { spanOf } from "../../store/mvcc/tables/key-span.ts";
 import type { Entry } from "../../store/raft/types.ts";

@@ -3,8 +3,8 @@
 import { asBuffer, latin1 } from "../../base/bytes.ts";
 import type { AuthInfo } from "../../store/auth/auth-info.ts";
 import { CommandView } from "../../store/member/apply/command.ts";
+import { CommandField as Field } from "../../store/member/apply/command-field.ts";
 import { PrincipalCache } from "../../store/member/apply/principal-cache.ts";
-import { CommandField as Field } from "../../store/member/replica/replica.ts";
 import type { Entry } from "../../store/raft/types.ts";
 import { decodeRequest, MalformedRequestError } from "../../wire/decode-request.ts";
 import {

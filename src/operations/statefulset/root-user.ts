@@ -5,7 +5,8 @@ import { readFile } from "node:fs/promises";
 import type { Logger } from "../../base/log/logger.ts";
 import { PasswordWorkers } from "../../store/api/auth/password-workers.ts";
 import { ConfigError, describeReadError } from "../../store/config/config-error.ts";
-import { CommandField, type Replica } from "../../store/member/replica/replica.ts";
+import { CommandField } from "../../store/member/apply/command-field.ts";
+import type { Replica } from "../../store/member/replica/replica.ts";
 import * as rpc from "../../wire/generated/rpc.ts";
 
 const name = "root";

@@ -3,7 +3,16 @@
 import { Status, StatusError } from "../../base/status.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/server-types.ts";
 import type { EtcdError } from "../../wire/errors.ts";
-import { CallerRefusedError } from "./auth/callers.ts";
+
+/**
+ * An authentication or authorization failure. It has its own class so that it is not mistaken for a
+ * decoding error.
+ */
+export class CallerRefusedError extends StatusError {
+  constructor(error: EtcdError) {
+    super(error.code, error.message);
+  }
+}
 
 /**
  * Fails a call with a thrown error. Anything other than a `StatusError` is hidden behind "internal

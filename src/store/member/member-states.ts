@@ -1,11 +1,10 @@
 // The states of a repairing member. repairing-member.ts describes them and their transitions.
 
-import type { LogLostError } from "../raft/errors.ts";
 import type { LogContents } from "../wal/create-log.ts";
 import type { WalCorruptError } from "../wal/errors.ts";
 import type { OpenedMember } from "./open-member.ts";
+import type { DatabaseDamage, LogDamage } from "./repair/damage-of.ts";
 import type { Remedy } from "./repair/database/online-repair.ts";
-import type { DatabaseDamage } from "./repair/database/replacement.ts";
 import type { MemberOptions } from "./replica/member-options.ts";
 
 export type State =
@@ -15,8 +14,6 @@ export type State =
   | Rewriting
   | Replacing
   | { readonly name: "closed" };
-
-export type LogDamage = WalCorruptError | LogLostError;
 
 /** Options for the next replica's log. They apply only until a replica has opened. */
 export type LogOptions = Pick<

@@ -9,8 +9,6 @@
 import { join } from "node:path";
 import { closeAll, closeAndThrow } from "../../base/async/close-all.ts";
 import { silentLogger } from "../../base/log/logger.ts";
-import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
-import { Random } from "../../base/random.ts";
 import { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
 import { AuthStore } from "../auth/auth-store.ts";
@@ -18,12 +16,9 @@ import { Lessor } from "../lease/lessor.ts";
 import { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import { NoTransport, noPeerClient } from "../peer/no-peers.ts";
 import type { Transport } from "../peer/types.ts";
-import { noAbsences } from "../raft/doubt/absences.ts";
 import { LogStorage } from "../raft/log-storage.ts";
-import type { RaftConfig } from "../raft/raft-config.ts";
 import type { LogPosition } from "../raft/raft-log.ts";
 import { RawNode } from "../raft/raw-node.ts";
-import { logDiscard } from "../wal/log-discard.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
 import { peerCallsOver } from "./cluster/peer-calls.ts";
 import {
@@ -37,10 +32,12 @@ import { DiskProbe } from "./disk/disk-probe.ts";
 import { lockMemberFolders } from "./disk/member-folders.ts";
 import { CatchUps } from "./log/catch-ups.ts";
 import { WatchDelivery } from "./loop/watch-delivery.ts";
+import { writeAtStop } from "./maintenance/write-at-stop.ts";
 import { Membership } from "./membership/membership.ts";
 import { MemberMetrics } from "./metrics/member-metrics.ts";
 import { type OpenedState, openState } from "./open-state.ts";
 import { connectMissingVoters } from "./repair/log/missing-voters.ts";
+import { coreConfig } from "./replica/core-config.ts";
 import type { MemberDependencies, MemberOptions } from "./replica/member-options.ts";
 import { MemberReplica } from "./replica/member-replica.ts";
 import { DatabaseDownload } from "./snapshot/database-download.ts";
@@ -51,7 +48,6 @@ import { noSnapshotFiles } from "./snapshot/snapshot-files.ts";
 import { DonorSearch } from "./state-transfer/donor-search.ts";
 import { SnapshotExchange } from "./state-transfer/snapshot-exchange.ts";
 import { SnapshotPuller } from "./state-transfer/snapshot-puller.ts";
-import { writeAtStop } from "./write-at-stop.ts";
 
 export type {
   MemberDependencies,
@@ -69,16 +65,6 @@ export interface OpenedMember {
   finishTakeover(): Promise<void>;
   close(): Promise<void>;
 }
-
-/** Maximum size of the entries in one append message, and of the committed entries in one Ready. */
-const maxMessageBytes = 1024 * 1024;
-const maxInflightMessages = 128;
-/**
- * Maximum payload bytes of the unacknowledged appends to one follower. A full window and its
- * framing must fit into the transport's queue of 64 MiB. Otherwise a slow link would drop appends
- * and then carry the whole window a second time.
- */
-const maxInflightBytes = 32 * 1024 * 1024;
 
 /**
  * Opens and starts a member. It accepts requests once this resolves, and reports ready after
@@ -131,7 +117,7 @@ export async function openLocked(
   } catch (error) {
     return closeAndThrow(error, closeState);
   }
-  const stop = () => closeState(() => writeAtStop(replica, state, options, dependencies));
+  const stop = () => closeState(() => writeAtStop(replica, state.takeover, options, dependencies));
   let closing: Promise<void> | undefined;
   return {
     replica,
@@ -387,49 +373,4 @@ export function openLessor(
     if (to !== 0n) lessor.attach(to, key);
   };
   return lessor;
-}
-
-export function coreConfig(
-  options: MemberOptions,
-  { clock, random, trace, logger }: MemberDependencies,
-  {
-    memberId,
-    applied,
-    doubt,
-    absences,
-    mayHaveRun,
-  }: Pick<OpenedState, "memberId" | "applied" | "doubt" | "absences" | "mayHaveRun">,
-  storage: LogStorage,
-): RaftConfig {
-  const { electionTimeoutMs, heartbeatMs, preVote, maxPendingBytes } = options;
-  // A full disk refuses every batch that clients send, so the log must not grow with their number.
-  const fullDiskLines = new RateLimitedLogger({ maxLines: 10, periodMs: 10_000 }, clock);
-  return {
-    id: memberId,
-    electionTick: Math.max(2, Math.round(electionTimeoutMs / heartbeatMs)),
-    heartbeatTick: 1,
-    storage,
-    applied: applied.index,
-    doubt,
-    absences: absences ?? noAbsences,
-    absentVoterTicks: (options.absentVoterTimeoutMs || Number.POSITIVE_INFINITY) / heartbeatMs,
-    mayHaveRun,
-    asyncStorageWrites: true,
-    maxSizePerMsg: maxMessageBytes,
-    maxCommittedSizePerReady: maxMessageBytes,
-    maxUncommittedEntriesSize: maxPendingBytes,
-    maxInflightMsgs: maxInflightMessages,
-    maxInflightBytes,
-    checkQuorum: true,
-    preVote,
-    readOnlyOption: options.readsByLease === true ? "leaseBased" : "safe",
-    stepDownOnRemoval: true,
-    omitsRedundantMessages: true,
-    random: random ?? new Random(memberId ^ BigInt(Math.floor(clock.wallNow() * 1000))),
-    trace,
-    onDiscard(cause, range) {
-      if (cause !== "abandoned") logDiscard(logger, cause, range);
-      else fullDiskLines.log((suppressed) => logDiscard(logger, "diskFull", range, { suppressed }));
-    },
-  };
 }

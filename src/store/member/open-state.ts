@@ -4,14 +4,13 @@
 
 import { join } from "node:path";
 import { closeAndThrow } from "../../base/async/close-all.ts";
-import { latin1Bytes } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { serverVersion } from "../../base/versions.ts";
 import { withFile } from "../../io/disk/with-file.ts";
 import { oldHeapBytes } from "../../io/runtime/process-stats.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import type { StoreOptions } from "../mvcc/store-options.ts";
-import { readMetadata } from "../mvcc/tables/meta-table.ts";
 import { noPeerClient, unreachable } from "../peer/no-peers.ts";
 import type { Absences } from "../raft/doubt/absences.ts";
 import type { LogDoubt } from "../raft/doubt/doubt.ts";
@@ -25,7 +24,7 @@ import { MemoryBackend } from "../storage/memory-backend.ts";
 import { finishRebuild } from "../wal/create-log.ts";
 import { logDiscard } from "../wal/log-discard.ts";
 import { listSegments } from "../wal/recover.ts";
-import { appliedTermOf, confStateOfStore, MetaKey } from "./apply/state-machine.ts";
+import { appliedOf, confStateOfStore, MetaKey } from "./apply/state-machine.ts";
 import { lastSegmentIn } from "./disk/member-folders.ts";
 import { type Log, MemoryLog } from "./log/log.ts";
 import { canReplayTo } from "./log/log-reach.ts";
@@ -46,7 +45,6 @@ import {
 } from "./repair/log/member-log.ts";
 import { createGuardedLog } from "./repair/log/open-log.ts";
 import type { MemberDependencies, MemberOptions } from "./replica/member-options.ts";
-import { etcdServerVersion } from "./replica/member-status.ts";
 import { adoptEtcdData, type Takeover, TakeoverLog } from "./snapshot/adopt-etcd-data.ts";
 import { databasePath, finishInstall, removeUnusedDatabases } from "./snapshot/database-swap.ts";
 import {
@@ -398,14 +396,9 @@ function runBootstrap(
 ): Promise<BootstrapState> {
   const { peerClient = noPeerClient, lookUpHost = unreachable } = dependencies;
   return bootstrapMember(
-    { ...options, version: etcdServerVersion, joinedAs },
+    { ...options, version: serverVersion, joinedAs },
     { ...dependencies, peerClient, lookUpHost },
   );
-}
-
-export function appliedOf(backend: Backend): { readonly index: number; readonly term: number } {
-  const getMeta = (key: string) => backend.get("meta", latin1Bytes(key));
-  return { index: readMetadata(backend).consistentIndex, term: appliedTermOf({ getMeta }) };
 }
 
 /**

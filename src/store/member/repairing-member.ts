@@ -42,7 +42,6 @@ import { lockMemberFolders, logFolderOf, requireNoRestore } from "./disk/member-
 import { lastSnapshotRecord } from "./log/log-reach.ts";
 import { DataInconsistencyError } from "./maintenance/corruption-checks.ts";
 import {
-  type LogDamage,
   type Opening,
   type Replacing,
   type Retiring,
@@ -53,11 +52,17 @@ import {
 } from "./member-states.ts";
 import { decodeConfState } from "./membership/conf-state.ts";
 import { type OpenedMember, openLocked, openMember } from "./open-member.ts";
-import { databaseDamageOf, isLogDamage, logDamageOf } from "./repair/damage-of.ts";
+import {
+  type DatabaseDamage,
+  databaseDamageOf,
+  isLogDamage,
+  type LogDamage,
+  logDamageOf,
+} from "./repair/damage-of.ts";
 import { DatabaseRepair } from "./repair/database/database-repair.ts";
 import { accusedBy, HashArbiter } from "./repair/database/hash-arbiter.ts";
 import { OnlineRepair, type Remedy } from "./repair/database/online-repair.ts";
-import { type DatabaseDamage, Replacement } from "./repair/database/replacement.ts";
+import { Replacement } from "./repair/database/replacement.ts";
 import { FileWatch } from "./repair/file-watch.ts";
 import { logInMemory, rewriteLog } from "./repair/log/rewrite-log.ts";
 import { RepairRecord } from "./repair/repair-record.ts";

@@ -9,7 +9,7 @@ import { silentLogger } from "../../base/log/logger.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
-import { raiseMemberRevision } from "../member/raise-revision.ts";
+import { raiseMemberRevision } from "../member/repair/database/raise-revision.ts";
 import { startServer } from "./start-server.ts";
 
 /** The lost members may have issued later revisions, and may issue more if they return. */

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import type { CallContext } from "../../../rpc/grpc/server-types.ts";
 import { CompactionRequest } from "../../../wire/generated/rpc.ts";
-import { CommandField } from "../../member/replica/replica.ts";
+import { CommandField } from "../../member/apply/command-field.ts";
 import { putCommand } from "../../member/testing/member-world.ts";
 import { type ClusterMember, RepairCluster } from "../../member/testing/repair-cluster.ts";
 import { MaintenanceService } from "./maintenance-service.ts";

@@ -17,6 +17,7 @@ import {
   type SnapshotResponse,
 } from "../../../wire/generated/rpc.ts";
 import { archiveMetadata } from "../../../wire/snapshot-format.ts";
+import { CommandField } from "../../member/apply/command-field.ts";
 import { rangeErrorOf } from "../../member/apply/range-options.ts";
 import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
 import {
@@ -25,7 +26,7 @@ import {
   isTooOld,
 } from "../../member/membership/cluster-version.ts";
 import { reportedAlarms } from "../../member/replica/member-status.ts";
-import { CommandField, type Replica } from "../../member/replica/replica.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import type { SnapshotFormat, SnapshotReader } from "../../member/snapshot/snapshot-files.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 

@@ -12,28 +12,18 @@
 // JWTs so would every change to any user. etcd checks a watch only when it is created.
 
 import { createHash, randomUUID } from "node:crypto";
-import { StatusError } from "../../../base/status.ts";
 import type { ServerCall } from "../../../rpc/grpc/server-types.ts";
 import type { Peer } from "../../../rpc/grpc/types.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
+import { CallerRefusedError } from "../failed-calls.ts";
 import { senderOf } from "./fair-queue.ts";
 import type { TokenHolder, TokenProvider } from "./token-provider.ts";
 
 /** The parts of a call that identify its user. */
 export type Call = Pick<ServerCall, "headers" | "peer">;
-
-/**
- * An authentication or authorization failure. It has its own class so that it is not mistaken for a
- * decoding error.
- */
-export class CallerRefusedError extends StatusError {
-  constructor(error: EtcdError) {
-    super(error.code, error.message);
-  }
-}
 
 /**
  * Identifies callers for the services. Every method may throw `CallerRefusedError`, but none does

@@ -11,8 +11,8 @@ import {
   TxnRequest,
   TxnResponse,
 } from "../../../wire/generated/rpc.ts";
+import { CommandField } from "../../member/apply/command-field.ts";
 import { decodeTxn } from "../../member/apply/decode-txn.ts";
-import { CommandField } from "../../member/replica/replica.ts";
 import { MemberWorld } from "../../member/testing/member-world.ts";
 import { anyCaller } from "../testing/any-caller.ts";
 import { KvService } from "./kv-service.ts";

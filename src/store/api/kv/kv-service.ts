@@ -24,10 +24,11 @@ import {
 } from "../../../wire/reply-writer.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import { checkTxn as checkTxnAuth } from "../../member/apply/auth-gate.ts";
+import { CommandField } from "../../member/apply/command-field.ts";
 import { decodeTxn, maxInlineTxnBytes } from "../../member/apply/decode-txn.ts";
 import { rangeOptionsOf } from "../../member/apply/range-options.ts";
 import type { Reader } from "../../member/loop/read-rounds.ts";
-import { CommandField, type Replica } from "../../member/replica/replica.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import { type CallerSource, refuseStale } from "../auth/callers.ts";
 import { failCallOnMalformedRequest, failCallOnThrow, failWith, refuse } from "../failed-calls.ts";
 import { LongRanges } from "../limits/long-ranges.ts";

@@ -25,8 +25,8 @@ import type { RangeFailure, RangeOptions } from "../../mvcc/range/range.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import type { PendingLoad } from "../../mvcc/state/prefetcher.ts";
 import type { Store } from "../../mvcc/store.ts";
+import { clientOf } from "../client-of.ts";
 import { refuse } from "../failed-calls.ts";
-import { clientOf } from "../limits/in-flight.ts";
 import { chunkBytes, type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
 
 /** Maximum number of bytes that one response may buffer. */

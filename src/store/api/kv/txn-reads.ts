@@ -13,8 +13,8 @@ import { type ReplyOverflow, TxnRun } from "../../member/apply/txn.ts";
 import { writeResponse } from "../../member/apply/txn-result.ts";
 import type { Replica } from "../../member/replica/replica.ts";
 import type { PendingLoad } from "../../mvcc/state/prefetcher.ts";
+import { clientOf } from "../client-of.ts";
 import { failWith } from "../failed-calls.ts";
-import { clientOf } from "../limits/in-flight.ts";
 import { type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
 
 type ReadReplica = Pick<Replica, "store" | "lessor" | "raftTerm">;

@@ -15,13 +15,13 @@ import {
 } from "../../../wire/generated/rpc.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import type { LessorOptions } from "../../lease/lessor-options.ts";
+import { CommandField } from "../../member/apply/command-field.ts";
 import { peerCallsOver } from "../../member/cluster/peer-calls.ts";
 import type { LeaderTracker } from "../../member/leadership/leader-tracker.ts";
 import { LeaseCalls } from "../../member/leases/lease-calls.ts";
 import type { Proposer } from "../../member/loop/proposals.ts";
 import { Membership } from "../../member/membership/membership.ts";
 import { MemberMetrics } from "../../member/metrics/member-metrics.ts";
-import { CommandField } from "../../member/replica/replica.ts";
 import { Store } from "../../mvcc/store.ts";
 import { noPeerClient } from "../../peer/no-peers.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";

@@ -5,6 +5,7 @@
 import type { CallAccount, CallAdmission } from "../../../rpc/grpc/server-types.ts";
 import type { Http2Session } from "../../../rpc/http2/types.ts";
 import { limitReached } from "../../../wire/errors.ts";
+import { clientOf } from "../client-of.ts";
 
 export interface InFlightLimits {
   readonly calls: number;
@@ -132,15 +133,4 @@ export class ClientAccount implements CallAccount {
     this.#watchers -= count;
     this.#all.watchers -= count;
   }
-}
-
-/**
- * Defines a client for per-client limits. All connections from one host count as one client.
- *
- * Returns the host part of "host:port" or "[host]:port". All Unix socket connections count as one
- * client.
- */
-export function clientOf(address: string): string {
-  const colon = address.lastIndexOf(":");
-  return colon < 0 ? address : address.slice(0, colon);
 }

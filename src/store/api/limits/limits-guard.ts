@@ -17,8 +17,8 @@ import { DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { PutView, RangeView } from "../../../wire/kv-requests.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { CallerSource } from "../auth/callers.ts";
+import { clientOf } from "../client-of.ts";
 import { rulesOf } from "../rpc-methods.ts";
-import { clientOf } from "./in-flight.ts";
 import { type KeyUses, touches, usesOfDelete, usesOfTxn, worstCaseCount } from "./key-uses.ts";
 import { RateLimits } from "./rate-limits.ts";
 

@@ -6,9 +6,9 @@ import type {
   MetricRegistry,
   Sample,
 } from "../../../base/metrics/metric-registry.ts";
+import { CommandField } from "../../member/apply/command-field.ts";
 import type { ApplyTimeSeries } from "../../member/metrics/apply-times.ts";
 import type { MemberMetrics } from "../../member/metrics/member-metrics.ts";
-import { CommandField } from "../../member/replica/replica.ts";
 
 export function registerClusterMetrics(registry: MetricRegistry, metrics: MemberMetrics): void {
   registerLeadership(registry, metrics);

@@ -10,12 +10,8 @@ import { WatchDefinition } from "../../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
 import type { Replica } from "../../member/replica/replica.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import {
-  CallerRefusedError,
-  type CallerSource,
-  type StreamCaller,
-  userOrRefusal,
-} from "../auth/callers.ts";
+import { type CallerSource, type StreamCaller, userOrRefusal } from "../auth/callers.ts";
+import { CallerRefusedError } from "../failed-calls.ts";
 import { TurnQuota } from "../limits/turn-quota.ts";
 import { addRawService } from "../service-handlers.ts";
 import { OutputPool } from "./output-pool.ts";

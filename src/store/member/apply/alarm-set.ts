@@ -1,9 +1,13 @@
 // The cluster's active alarms, each a member id and an alarm type. Only applied commands change the
 // set. It is stored as one row of the meta table.
 
-import type { Alarm } from "../replica/replica.ts";
-
 export const AlarmType = { none: 0, noSpace: 1, corrupt: 2 } as const;
+
+export interface Alarm {
+  readonly memberId: bigint;
+  /** The alarm type: 1 for NOSPACE, 2 for CORRUPT. */
+  readonly type: number;
+}
 
 export class AlarmSet {
   #alarms: Alarm[] = [];

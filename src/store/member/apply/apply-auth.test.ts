@@ -8,7 +8,6 @@ import { Permission_Type } from "../../../wire/generated/auth.ts";
 import { InternalAuthenticateRequest } from "../../../wire/generated/raft_internal.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
 import { AuthInfo } from "../../auth/auth-info.ts";
-import { CommandField } from "../replica/replica.ts";
 import {
   bytes,
   type Command,
@@ -17,6 +16,7 @@ import {
   revokeCommand,
 } from "../testing/member-world.ts";
 import { checkLease } from "./auth-gate.ts";
+import { CommandField } from "./command-field.ts";
 import { isUnfinished } from "./outcome.ts";
 
 const { READ, WRITE, READWRITE } = Permission_Type;

@@ -25,7 +25,7 @@ import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { rootRole } from "../../auth/user-permissions.ts";
 import type { Store } from "../../mvcc/store.ts";
-import { CommandField } from "../replica/replica.ts";
+import { CommandField } from "./command-field.ts";
 import type { ApplyResult } from "./outcome.ts";
 
 /** A command from the log. Its encoded request is source[start, end). */

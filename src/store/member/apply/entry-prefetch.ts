@@ -7,8 +7,8 @@ import { FlatTxnView } from "../../../wire/flat-txn.ts";
 import { PutView } from "../../../wire/kv-requests.ts";
 import { allOf, type PendingLoad, type Prefetcher } from "../../mvcc/state/prefetcher.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
-import { CommandField } from "../replica/replica.ts";
 import { CommandView } from "./command.ts";
+import { CommandField } from "./command-field.ts";
 
 /** One call examines no further entry once it has seen this many entries or keys. */
 const maxLookahead = 256;

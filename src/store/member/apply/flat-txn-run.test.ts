@@ -6,9 +6,9 @@ import * as rpc from "../../../wire/generated/rpc.ts";
 import { anyTxn } from "../../../wire/testing/any-txn.ts";
 import { checkTxn } from "../../api/kv/txn-check.ts";
 import { AuthInfo } from "../../auth/auth-info.ts";
-import { CommandField } from "../replica/replica.ts";
 import { MemberWorld } from "../testing/member-world.ts";
 import { AuthGate } from "./auth-gate.ts";
+import { CommandField } from "./command-field.ts";
 import { TxnRun } from "./txn.ts";
 
 /** Returns a random transaction that passes the API's validation. */

@@ -5,8 +5,8 @@ import { Status, StatusError } from "../../../base/status.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { Store } from "../../mvcc/store.ts";
-import { CommandField } from "../replica/replica.ts";
 import { bytes, type Command, MemberWorld, Outcomes, proposeAll } from "../testing/member-world.ts";
+import { CommandField } from "./command-field.ts";
 import { PackedKeyValues } from "./packed-key-values.ts";
 
 const everything = { key: bytes("\0"), rangeEnd: bytes("\0") };

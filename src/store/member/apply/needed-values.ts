@@ -2,7 +2,7 @@
 
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { type Compare, PutRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
-import { CommandField } from "../replica/replica.ts";
+import { CommandField } from "./command-field.ts";
 
 type Keys = Pick<Compare, "key"> & Partial<Pick<Compare, "rangeEnd">>;
 

@@ -4,7 +4,7 @@
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { TxnRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
-import { CommandField } from "../replica/replica.ts";
+import { CommandField } from "./command-field.ts";
 
 const defaultQuotaBytes = 2 * 1024 * 1024 * 1024;
 /** etcd's estimates of the storage overhead of a key and of a lease. */

@@ -6,7 +6,6 @@ import { runSteps } from "../../../base/async/steps.ts";
 import { Status } from "../../../base/status.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { AlarmRequest, AlarmResponse, TxnRequest } from "../../../wire/generated/rpc.ts";
-import { CommandField } from "../replica/replica.ts";
 import {
   bytes,
   MemberWorld,
@@ -15,6 +14,7 @@ import {
   putCommand,
   turns,
 } from "../testing/member-world.ts";
+import { CommandField } from "./command-field.ts";
 import { TxnRun } from "./txn.ts";
 
 let world: MemberWorld;

@@ -3,7 +3,7 @@
 // order produce the same state on every member.
 
 import type { Steps } from "../../../base/async/steps.ts";
-import { asBuffer } from "../../../base/bytes.ts";
+import { asBuffer, latin1Bytes } from "../../../base/bytes.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import { decodeRequest, MalformedRequestError } from "../../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
@@ -21,6 +21,7 @@ import type { Lessor } from "../../lease/lessor.ts";
 import type { UnappliedWrites } from "../../mvcc/state/unapplied-writes.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { keyOrSpanOf } from "../../mvcc/tables/key-span.ts";
+import { readMetadata } from "../../mvcc/tables/meta-table.ts";
 import {
   decodeMembershipChange,
   type MembershipChange,
@@ -28,17 +29,18 @@ import {
 } from "../../raft/confchange/conf-change.ts";
 import type { ConfState } from "../../raft/message.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
+import type { Backend } from "../../storage/backend.ts";
 import { encodeConfState, storedConfState } from "../membership/conf-state.ts";
 import type { Membership, MembershipEffect } from "../membership/membership.ts";
 import { applyV2Request } from "../membership/v2-store.ts";
 import type { MemberMetrics } from "../metrics/member-metrics.ts";
-import { type Alarm, CommandField } from "../replica/replica.ts";
-import { AlarmSet, AlarmType } from "./alarm-set.ts";
+import { type Alarm, AlarmSet, AlarmType } from "./alarm-set.ts";
 import { AuthApplier } from "./apply-auth.ts";
 import { KvApplier } from "./apply-kv.ts";
 import { LeaseApplier, revokedId } from "./apply-lease.ts";
 import { AuthGate } from "./auth-gate.ts";
 import { CommandView, v2RequestField } from "./command.ts";
+import { CommandField } from "./command-field.ts";
 import { type ApplyResult, isUnfinished, type Outcome } from "./outcome.ts";
 import { PrincipalCache } from "./principal-cache.ts";
 import { costOfTxn } from "./quota.ts";
@@ -424,6 +426,12 @@ export class StateMachine {
 export function appliedTermOf(store: Pick<Store, "getMeta">): number {
   const stored = store.getMeta(MetaKey.term);
   return stored ? Number(Buffer.from(stored).toString()) : 0;
+}
+
+/** Returns the position of the last entry whose effects `backend` holds. */
+export function appliedOf(backend: Backend): { readonly index: number; readonly term: number } {
+  const getMeta = (key: string) => backend.get("meta", latin1Bytes(key));
+  return { index: readMetadata(backend).consistentIndex, term: appliedTermOf({ getMeta }) };
 }
 
 /** Returns the Raft configuration that is recorded in `store`. */

@@ -3,7 +3,7 @@
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { DeleteRangeRequest, PutRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { type Write, writesOfTxn } from "../../../wire/txn-writes.ts";
-import { CommandField } from "../replica/replica.ts";
+import { CommandField } from "./command-field.ts";
 
 /** Returns the puts and deletes of message[start, end), in every branch of a transaction. */
 export function writesOf(field: number, message: Uint8Array, start: number, end: number): Write[] {

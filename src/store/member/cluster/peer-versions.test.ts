@@ -6,7 +6,7 @@ import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import type { RemoteVersions } from "../../peer/peer-client.ts";
 import { Membership } from "../membership/membership.ts";
-import type { MemberAttributes } from "../replica/replica-options.ts";
+import type { MemberAttributes } from "./publish-attributes.ts";
 import { type PublishDependencies, publishAttributes } from "./publish-attributes.ts";
 
 const old = { server: "3.4.23", cluster: "3.4.0" };

@@ -5,19 +5,23 @@
 // serves no client, until it has ruled that out. No later check is needed, because an old member
 // cannot join a cluster whose version is newer than its own.
 
-import { Status, StatusError } from "../../../base/status.ts";
+import type { Logger } from "../../../base/log/logger.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { minClusterVersion } from "../../peer/peer-protocol.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
-import { compareVersions, isTooOld } from "../membership/cluster-version.ts";
-import type { Replica } from "../replica/replica.ts";
-import type { ReplicaDependencies, ReplicaOptions } from "../replica/replica-options.ts";
+import type { Replication } from "../loop/replication.ts";
+import { compareVersions, nameOf, refuseOldMembers } from "../membership/cluster-version.ts";
+import type { Membership } from "../membership/membership.ts";
+import type { PeerCalls } from "./peer-calls.ts";
 
-export interface PeerVersionsDependencies
-  extends Pick<ReplicaDependencies, "membership" | "knownMembers" | "calls" | "logger"> {
-  readonly replica: Pick<Replica, "memberId" | "isStopped">;
-  readonly timeouts: Pick<ReplicaOptions, "electionTimeoutMs">;
+export interface PeerVersionsDependencies {
+  readonly membership: Membership;
+  readonly knownMembers: readonly Member[];
+  readonly calls: PeerCalls;
+  readonly logger: Logger;
+  readonly replica: Pick<Replication, "memberId" | "isStopped">;
+  readonly timeouts: { readonly electionTimeoutMs: number };
   readonly leadership: Pick<LeaderTracker, "leader" | "changed">;
 }
 
@@ -53,21 +57,4 @@ export async function checkPeerVersions(dependencies: PeerVersionsDependencies):
     }
     if (leader === leadership.leader) await leadership.changed(timeouts.electionTimeoutMs);
   }
-}
-
-/** Throws if one of the `members` has answered with a server version before 3.5. */
-export function refuseOldMembers(
-  members: readonly Member[],
-  answers: readonly ({ readonly server: string } | undefined)[],
-): void {
-  const at = answers.findIndex((one) => isTooOld(one?.server));
-  if (at < 0) return;
-  throw new StatusError(
-    Status.FAILED_PRECONDITION,
-    `Cannot join the cluster: ${nameOf(members[at] as Member)} runs etcd ${answers[at]?.server}, which would crash on Portal's log entries. If you added this member, remove it with \`etcdctl member remove\`, or start etcd in its place if the cluster needs its vote. Then upgrade every member to etcd 3.5 or later, or stop all members and convert them in place.`,
-  );
-}
-
-function nameOf({ ID, name }: Member): string {
-  return `member ${name || ID.toString(16)}`;
 }

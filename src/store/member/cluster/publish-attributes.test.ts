@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
-import type { MemberAttributes } from "../replica/replica-options.ts";
+import type { MemberAttributes } from "./publish-attributes.ts";
 import { type PublishDependencies, publishAttributes } from "./publish-attributes.ts";
 
 function publishAlone(firstError: Error, hasFlushFailed = false): Promise<void> {

@@ -7,21 +7,25 @@
 // stay in flight, because they may only be slow.
 
 import { StatusError } from "../../../base/status.ts";
+import { storageVersion } from "../../../base/versions.ts";
 import { EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
 import type { LoggedCommand, StateMachine } from "../apply/state-machine.ts";
 import type { RaftLoop } from "../loop/raft-loop.ts";
-import { etcdStorageVersion } from "../replica/member-status.ts";
-import type { Replica } from "../replica/replica.ts";
-import type { MemberAttributes, ReplicaOptions } from "../replica/replica-options.ts";
+import type { Replication } from "../loop/replication.ts";
 import type { SnapshotExchange } from "../state-transfer/snapshot-exchange.ts";
 import { checkPeerVersions, type PeerVersionsDependencies } from "./peer-versions.ts";
 
+/** The attributes that a member publishes to the cluster. */
+export interface MemberAttributes {
+  readonly name: string;
+  readonly clientUrls: readonly string[];
+}
+
 export interface PublishDependencies extends PeerVersionsDependencies {
-  readonly replica: Pick<
-    Replica,
-    "memberId" | "clusterVersion" | "isStopped" | "proposeAsync" | "canReadNow"
-  >;
-  readonly timeouts: Pick<ReplicaOptions, "electionTimeoutMs" | "requestTimeoutMs">;
+  readonly replica: Pick<Replication, "memberId" | "isStopped" | "proposeAsync" | "canReadNow"> & {
+    readonly clusterVersion: string;
+  };
+  readonly timeouts: { readonly electionTimeoutMs: number; readonly requestTimeoutMs: number };
   readonly disk: { readonly hasFlushFailed: boolean; readonly isLogFull?: boolean };
   readonly stateMachine: StateMachine;
   readonly loop: Pick<RaftLoop, "isSingleMember">;
@@ -47,7 +51,7 @@ export async function publishAttributes(
   const commands = stateMachine.publishCommands(replica.memberId, attributes);
   // A single member has no peer versions to wait for, so it sets the cluster version itself.
   if (loop.isSingleMember && replica.clusterVersion === "") {
-    commands.push(stateMachine.versionCommand(etcdStorageVersion));
+    commands.push(stateMachine.versionCommand(storageVersion));
   }
   await new Promise<void>((resolve, reject) => {
     const onFullDisk = () => replica.canReadNow() && resolve();

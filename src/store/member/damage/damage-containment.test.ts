@@ -11,10 +11,10 @@ import type { RangeOptions } from "../../mvcc/range/range.ts";
 import { RecordingSink } from "../../mvcc/testing/watch-fakes.ts";
 import type { TableName } from "../../storage/backend.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
+import { CommandField } from "../apply/command-field.ts";
 import { MetaKey } from "../apply/state-machine.ts";
 import { CorruptionChecks } from "../maintenance/corruption-checks.ts";
 import type { MemberOptions } from "../replica/member-options.ts";
-import { CommandField } from "../replica/replica.ts";
 import { type Block, DamageWorld } from "../testing/damage-world.ts";
 import { bytes, turns } from "../testing/member-world.ts";
 

@@ -42,6 +42,7 @@ import type { LogStorage } from "../../raft/log-storage.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Entry } from "../../raft/types.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
+import { CommandField } from "../apply/command-field.ts";
 import { neededValues } from "../apply/needed-values.ts";
 import { rangeEndOf } from "../apply/range-options.ts";
 import { MetaKey, type StateMachine } from "../apply/state-machine.ts";
@@ -49,7 +50,6 @@ import type { CatchUps } from "../log/catch-ups.ts";
 import type { Log } from "../log/log.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
 import type { Membership } from "../membership/membership.ts";
-import { CommandField } from "../replica/replica.ts";
 import type { Damage, RepairStatus } from "./repair-status.ts";
 import type { Scrubber } from "./scrubber.ts";
 

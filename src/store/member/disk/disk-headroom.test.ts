@@ -5,7 +5,7 @@ import { ManualClock, settle } from "../../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { PutRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
-import { CommandField } from "../replica/replica.ts";
+import { CommandField } from "../apply/command-field.ts";
 import { DiskHeadroom } from "./disk-headroom.ts";
 
 const mebibyte = 1024 * 1024;

@@ -19,8 +19,8 @@ import type { Disk } from "../../../io/disk/disk.ts";
 import type { DiskReserve } from "../../../io/disk/disk-reserve.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Store } from "../../mvcc/store.ts";
+import type { CommandField } from "../apply/command-field.ts";
 import { writesOf } from "../apply/written-keys.ts";
-import type { CommandField } from "../replica/replica.ts";
 
 export interface DiskHeadroomDependencies {
   readonly clock: Clock;

@@ -5,8 +5,14 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
 import { type DirectoryLock, lockDirectory } from "../../../io/lock/directory-lock.ts";
-import type { MemberDependencies, MemberOptions } from "../replica/member-options.ts";
 import { findStaging } from "./restore-staging.ts";
+
+export interface MemberFoldersDependencies {
+  /** The file system for the WAL and the snapshot files. */
+  readonly disk: Disk;
+  /** Locks a directory against other members. Defaults to an inter-process lock on this machine. */
+  readonly lockFolder?: (dataDir: string, memberFolder: string) => Promise<DirectoryLock>;
+}
 
 /**
  * Makes the data and WAL directories durable, creating them if necessary, and locks them. Rejects with
@@ -15,7 +21,7 @@ import { findStaging } from "./restore-staging.ts";
 export async function lockMemberFolders(
   dataDir: string,
   walDir: string | undefined,
-  { disk, lockFolder: lock = lockDirectory }: MemberDependencies,
+  { disk, lockFolder: lock = lockDirectory }: MemberFoldersDependencies,
 ): Promise<DirectoryLock> {
   const memberFolder = join(dataDir, "member");
   await makeDurableFolder(disk, memberFolder);
@@ -67,6 +73,9 @@ export async function lastSegmentIn(disk: Disk, folder: string): Promise<string 
 export function logFolderOf({
   dataDir = "",
   walDir,
-}: Pick<MemberOptions, "dataDir" | "walDir">): string {
+}: {
+  readonly dataDir: string | undefined;
+  readonly walDir?: string | undefined;
+}): string {
   return walDir ?? join(dataDir, "member", "wal");
 }

@@ -3,16 +3,31 @@
 // up for them uses at most a third of the thread's time.
 
 import { Backoff } from "../../../base/async/backoff.ts";
+import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { maxDropsPerStep } from "../../mvcc/compaction/removal-batcher.ts";
 import type { PendingLoad } from "../../mvcc/state/prefetcher.ts";
+import type { Store } from "../../mvcc/store.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
-import type { ReplicaDependencies, ReplicaOptions } from "../replica/replica-options.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
 
-type PacerOptions = Pick<ReplicaOptions, "compactionSleepMs" | "compactionBatchLimit">;
-type PacerDependencies = Pick<ReplicaDependencies, "store" | "clock" | "logger" | "metrics"> & {
+export interface PacerOptions {
+  /**
+   * Pause between compaction batches. `compactionBatchLimit` is the number of versions that one
+   * batch removes, and defaults to the store's own limit.
+   */
+  readonly compactionSleepMs: number;
+  readonly compactionBatchLimit?: number;
+}
+
+export interface PacerDependencies {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: MemberMetrics;
   readonly containment: { compactionDamage?: DatabaseDamagedError | undefined };
-};
+}
 
 const maxSliceMs = 5;
 const maxYieldingSliceMs = 1.5;

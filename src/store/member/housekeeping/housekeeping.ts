@@ -5,17 +5,50 @@ import { LowPrioritySlicer } from "../../../io/time/low-priority-slicer.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
+import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { WalRefusedError } from "../../wal/errors.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
+import { CommandField } from "../apply/command-field.ts";
+import type { StateMachine } from "../apply/state-machine.ts";
+import type { DamageContainment } from "../damage/damage-containment.ts";
 import { DiskHealth } from "../disk/disk-health.ts";
 import { ExpiryBurstDetector } from "../leases/expiry-burst-detector.ts";
-import { LeaseExpirer } from "../leases/lease-expirer.ts";
+import { LeaseExpirer, type LeaseExpirerDependencies } from "../leases/lease-expirer.ts";
+import type { Replication } from "../loop/replication.ts";
+import type { WatchDelivery } from "../loop/watch-delivery.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
-import { CommandField, type Replica } from "../replica/replica.ts";
-import type { ReplicaDependencies, ReplicaOptions } from "../replica/replica-options.ts";
-import { CompactionPacer } from "./compaction-pacer.ts";
-import { LogRelease } from "./log-release.ts";
-import { SpaceReclaimer } from "./space-reclaimer.ts";
+import type { SnapshotExchange } from "../state-transfer/snapshot-exchange.ts";
+import { CompactionPacer, type PacerOptions } from "./compaction-pacer.ts";
+import { LogRelease, type LogReleaseDependencies } from "./log-release.ts";
+import {
+  type Reclaimable,
+  SpaceReclaimer,
+  type SpaceReclaimerDependencies,
+  type SpaceReclaimerOptions,
+} from "./space-reclaimer.ts";
+
+export interface HousekeepingOptions extends PacerOptions, SpaceReclaimerOptions {
+  /** Compacts the oldest history instead of refusing writes. See space-reclaimer.ts. */
+  readonly compactsWhenFull?: boolean;
+  /** A flush is due once this many changes, or `flushBytes` of them, have accumulated. */
+  readonly flushChanges: number;
+  readonly flushBytes: number;
+  /** Minimum time between flushes while the unflushed changes are below those thresholds. */
+  readonly flushDelayMs: number;
+  /** Number of applied entries between two snapshot records in the WAL. */
+  readonly snapshotCount: number;
+}
+
+export interface HousekeepingDependencies
+  extends LeaseExpirerDependencies,
+    LogReleaseDependencies,
+    SpaceReclaimerDependencies {
+  readonly stateMachine: StateMachine;
+  readonly watchHub: WatchHub;
+  readonly delivery: WatchDelivery;
+  readonly snapshots: SnapshotExchange;
+  readonly containment: DamageContainment;
+}
 
 /**
  * Number of unflushed keys that triggers a flush. Flushing this many takes about 6 ms on the main
@@ -36,9 +69,9 @@ const maxLowPriorityMs = 2000;
 export class Housekeeping {
   readonly disk: DiskHealth;
   readonly reclaimer: SpaceReclaimer | undefined;
-  readonly #replica: Replica;
-  readonly #options: ReplicaOptions;
-  readonly #dependencies: ReplicaDependencies;
+  readonly #replica: Replication;
+  readonly #options: HousekeepingOptions;
+  readonly #dependencies: HousekeepingDependencies;
   readonly #logRelease: LogRelease;
   readonly #store: Store;
   readonly #leases: LeaseExpirer;
@@ -62,7 +95,11 @@ export class Housekeeping {
   #noSpaceRaised = false;
   #stopped = false;
 
-  constructor(replica: Replica, options: ReplicaOptions, dependencies: ReplicaDependencies) {
+  constructor(
+    replica: Reclaimable,
+    options: HousekeepingOptions,
+    dependencies: HousekeepingDependencies,
+  ) {
     this.disk = new DiskHealth(dependencies);
     if (options.compactsWhenFull)
       this.reclaimer = new SpaceReclaimer(replica, options, dependencies);

@@ -3,15 +3,20 @@
 // A record is due after `snapshotCount` entries, and also whenever the applied entries have reached a new segment.
 // The second rule bounds the WAL, and the replay at a start, in bytes however large the entries are.
 
+import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { WalSnapshot } from "../../wal/format.ts";
 import { maxSalvageLogBytes } from "../damage/damage-containment.ts";
 import type { CatchUps } from "../log/catch-ups.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
+import type { Log } from "../log/log.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
 
-export interface LogReleaseDependencies
-  extends Pick<ReplicaDependencies, "clock" | "metrics" | "logger"> {
-  readonly log: Pick<ReplicaDependencies["log"], "bytesAfter" | "release" | "saveSnapshot">;
+export interface LogReleaseDependencies {
+  readonly clock: Clock;
+  readonly metrics: MemberMetrics;
+  readonly logger: Logger;
+  readonly log: Pick<Log, "bytesAfter" | "release" | "saveSnapshot">;
   readonly raw: Pick<RawNode, "applied">;
   readonly catchUps: Pick<CatchUps, "retainedIndex">;
   /** Returns true while old segments could fill a gap in the database, and there is space. */

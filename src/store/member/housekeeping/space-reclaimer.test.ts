@@ -2,8 +2,8 @@ import { randomBytes } from "node:crypto";
 import { expect, onTestFinished, test } from "vitest";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { DeleteRangeRequest } from "../../../wire/generated/rpc.ts";
+import { CommandField } from "../apply/command-field.ts";
 import type { MemberOptions } from "../open-member.ts";
-import { CommandField } from "../replica/replica.ts";
 import {
   bytes,
   MemberWorld,

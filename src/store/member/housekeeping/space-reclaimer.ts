@@ -16,17 +16,46 @@
 //
 // Compactions go through the log, so each member of a cluster may propose them for its own limits.
 
+import type { Logger } from "../../../base/log/logger.ts";
 import { StatusError } from "../../../base/status.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { type EtcdError, EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
 import { AlarmRequest, CompactionRequest } from "../../../wire/generated/rpc.ts";
-import { AlarmType } from "../apply/alarm-set.ts";
+import type { Store } from "../../mvcc/store.ts";
+import { type Alarm, AlarmType } from "../apply/alarm-set.ts";
+import { CommandField } from "../apply/command-field.ts";
 import { costOf, Quota } from "../apply/quota.ts";
+import type { StateMachine } from "../apply/state-machine.ts";
+import type { DiskHeadroom } from "../disk/disk-headroom.ts";
 import type { Proposer } from "../loop/proposals.ts";
-import { type Alarm, CommandField, type Replica } from "../replica/replica.ts";
-import type { ReplicaDependencies, ReplicaOptions } from "../replica/replica-options.ts";
+import type { Replication } from "../loop/replication.ts";
+import type { Membership } from "../membership/membership.ts";
 
-type Write = Parameters<Replica["propose"]>;
+export interface SpaceReclaimerOptions {
+  readonly memberId: bigint;
+  readonly quotaBytes: number;
+  /** These limit the writes that are held while space is being reclaimed. */
+  readonly maxPendingProposals: number;
+  readonly maxPendingBytes: number;
+}
+
+export interface SpaceReclaimerDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly store: Store;
+  readonly headroom: DiskHeadroom;
+  readonly stateMachine: StateMachine;
+  readonly membership: Membership;
+}
+
+/** A member whose space can be reclaimed. `Replica` describes the methods. */
+export interface Reclaimable extends Replication {
+  whenCompacted(): Promise<void>;
+  defragment(): Promise<void>;
+}
+
+type Write = Parameters<Replication["propose"]>;
 
 /** Background compactions begin at this share of the quota, or of the space that the disk allows. */
 const nearlyFullShare = 0.8;
@@ -53,9 +82,9 @@ const writeFields: ReadonlySet<CommandField> = new Set([
 ]);
 
 export class SpaceReclaimer {
-  readonly #replica: Replica;
-  readonly #options: ReplicaOptions;
-  readonly #dependencies: ReplicaDependencies;
+  readonly #replica: Reclaimable;
+  readonly #options: SpaceReclaimerOptions;
+  readonly #dependencies: SpaceReclaimerDependencies;
   readonly #quota: Quota;
   /** Bounded like the pending proposals. Further writes fail with "too many requests". */
   #held: { readonly write: Write; readonly deadlineMs: number }[] = [];
@@ -66,7 +95,11 @@ export class SpaceReclaimer {
   #floorBytes = 0;
   #isRunning = false;
 
-  constructor(replica: Replica, options: ReplicaOptions, dependencies: ReplicaDependencies) {
+  constructor(
+    replica: Reclaimable,
+    options: SpaceReclaimerOptions,
+    dependencies: SpaceReclaimerDependencies,
+  ) {
     this.#replica = replica;
     this.#options = options;
     this.#dependencies = dependencies;

@@ -4,13 +4,21 @@
 
 import { markHandled } from "../../../base/async/mark-handled.ts";
 import { withResolvers } from "../../../base/async/with-resolvers.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import type { Lessor } from "../../lease/lessor.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { Role, SoftState } from "../../raft/ready.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
+import type { Membership } from "../membership/membership.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
 
-export interface LeaderTrackerDependencies
-  extends Pick<ReplicaDependencies, "clock" | "lessor" | "membership" | "metrics" | "logger"> {
+export interface LeaderTrackerDependencies {
+  readonly clock: Clock;
+  readonly lessor: Lessor;
+  readonly membership: Membership;
+  readonly metrics: MemberMetrics;
+  readonly logger: Logger;
   readonly raw: { readonly term: number };
   readonly memberId: bigint;
   readonly electionTimeoutMs: number;

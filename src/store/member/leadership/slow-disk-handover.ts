@@ -29,19 +29,24 @@
 // All of this affects only when elections start, never who may win them, so it cannot break safety.
 
 import { emptyBytes } from "../../../base/bytes.ts";
+import type { Logger } from "../../../base/log/logger.ts";
 import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
 import { EntryType } from "../../raft/types.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
+import type { DamageContainment } from "../damage/damage-containment.ts";
 
 export interface SlowDiskHandoverOptions {
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
 }
 
-export interface SlowDiskHandoverDependencies
-  extends Pick<ReplicaDependencies, "clock" | "raw" | "logger"> {
+export interface SlowDiskHandoverDependencies {
+  readonly clock: Clock;
+  readonly raw: RawNode;
+  readonly logger: Logger;
   readonly diskMonitor: Pick<DiskMonitor, "slowMs" | "stallMs" | "recentStallMs" | "problem">;
-  readonly containment?: Pick<ReplicaDependencies["containment"], "stall">;
+  readonly containment?: Pick<DamageContainment, "stall">;
 }
 
 interface Request {

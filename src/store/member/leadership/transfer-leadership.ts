@@ -3,12 +3,10 @@
 
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import type { PeerHealth } from "../../peer/types.ts";
+import type { PeerHealth, Transport, TransportHandler } from "../../peer/types.ts";
 import { makeMessage } from "../../raft/make-message.ts";
 import { type Message, MessageType } from "../../raft/message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
-import type { TransportBridge } from "../replica/transport-bridge.ts";
 
 export interface TransferLeadershipDependencies {
   readonly clock: Clock;
@@ -47,13 +45,20 @@ export async function transferLeadership(
   await delay(clock, lingerMs);
 }
 
+interface AbdicateDependencies {
+  readonly clock: Clock;
+  readonly raw: RawNode;
+  readonly transport: Transport;
+}
+
 /**
  * Hands over from a leader whose loop has stopped, without using its core again. Proposals that
- * followers forward in the meantime are passed on to the new leader.
+ * followers forward in the meantime are passed on to the new leader. `bridge.divert` receives
+ * the incoming messages instead of the loop while it is set.
  */
 export async function abdicate(
-  { clock, raw, transport }: Pick<ReplicaDependencies, "clock" | "raw" | "transport">,
-  bridge: TransportBridge,
+  { clock, raw, transport }: AbdicateDependencies,
+  bridge: { divert: TransportHandler["onMessages"] | undefined },
 ): Promise<void> {
   const best = successorOf(raw, transport.health());
   if (best === undefined) return;

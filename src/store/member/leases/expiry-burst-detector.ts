@@ -3,8 +3,10 @@
 // and only applying them is urgent. The detector counts applied revokes, so it also works on
 // followers.
 
+import type { Clock } from "../../../io/time/clock.ts";
+import type { Store } from "../../mvcc/store.ts";
 import { Quota } from "../apply/quota.ts";
-import type { ReplicaDependencies, ReplicaOptions } from "../replica/replica-options.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
 
 /**
  * A burst is `burstLeases` revokes within `burstMs`. It is considered active for another `burstMs`.
@@ -17,7 +19,11 @@ const burstMs = 200;
  */
 const maxWaitingFlushes = 16;
 
-type ExpiryBurstDependencies = Pick<ReplicaDependencies, "clock" | "store" | "metrics">;
+export interface ExpiryBurstDependencies {
+  readonly clock: Clock;
+  readonly store: Store;
+  readonly metrics: MemberMetrics;
+}
 
 export class ExpiryBurstDetector {
   readonly #dependencies: ExpiryBurstDependencies;
@@ -29,7 +35,7 @@ export class ExpiryBurstDetector {
   #untilMs = Number.NEGATIVE_INFINITY;
 
   constructor(
-    options: Pick<ReplicaOptions, "flushBytes" | "quotaBytes">,
+    options: { readonly flushBytes: number; readonly quotaBytes: number },
     dependencies: ExpiryBurstDependencies,
   ) {
     this.#dependencies = dependencies;

@@ -5,24 +5,34 @@
 
 import { StatusError } from "../../../base/status.ts";
 import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
-import { type LeaseTimes, RenewResult } from "../../lease/lessor.ts";
+import { type LeaseTimes, type Lessor, RenewResult } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
+import { CommandField } from "../apply/command-field.ts";
+import type { PeerCalls } from "../cluster/peer-calls.ts";
 import { hungDiskError } from "../disk/disk-health.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
-import { CommandField, type Replica } from "../replica/replica.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
+import type { Replication } from "../loop/replication.ts";
+import type { Membership } from "../membership/membership.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
 
-export interface LeaseCallsDependencies
-  extends Pick<ReplicaDependencies, "clock" | "lessor" | "membership" | "metrics" | "calls"> {
+export interface LeaseCallsDependencies {
+  readonly clock: Clock;
+  readonly lessor: Lessor;
+  readonly membership: Membership;
+  readonly metrics: MemberMetrics;
+  readonly calls: PeerCalls;
   readonly store: Pick<Store, "openTxn" | "whenTxnEnded" | "unapplied">;
   readonly leadership: LeaderTracker;
   readonly diskMonitor: Pick<DiskMonitor, "recentStallMs">;
   readonly replica: Pick<
-    Replica,
-    "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm" | "fullDisk"
-  >;
+    Replication,
+    "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm"
+  > & {
+    readonly fullDisk: string | undefined;
+  };
   readonly requestTimeoutMs: number;
   /**
    * How long to wait for a quorum to confirm this leader. After that it may have been replaced, so

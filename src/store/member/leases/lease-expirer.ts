@@ -28,9 +28,13 @@
 
 import { emptyBytes } from "../../../base/bytes.ts";
 import { writeVarintBig } from "../../../base/encoding/varint.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
-import { CommandField, type Replica } from "../replica/replica.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
+import type { AuthStore } from "../../auth/auth-store.ts";
+import type { Lessor } from "../../lease/lessor.ts";
+import { CommandField } from "../apply/command-field.ts";
+import type { Replication } from "../loop/replication.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
 
 /**
  * Maximum number of revokes in flight, which bounds how long a client's write waits behind them.
@@ -38,10 +42,15 @@ import type { ReplicaDependencies } from "../replica/replica-options.ts";
  */
 const maxRevokes = 2048;
 
-type LeaseExpirerDependencies = Pick<ReplicaDependencies, "clock" | "lessor" | "auth" | "metrics">;
+export interface LeaseExpirerDependencies {
+  readonly clock: Clock;
+  readonly lessor: Lessor;
+  readonly auth: AuthStore;
+  readonly metrics: MemberMetrics;
+}
 
 export class LeaseExpirer {
-  readonly #replica: Pick<Replica, "propose">;
+  readonly #replica: Pick<Replication, "propose">;
   readonly #dependencies: LeaseExpirerDependencies;
   /**
    * Reusable buffer for a LeaseRevokeRequest: the tag of the id field, followed by space for the
@@ -49,7 +58,7 @@ export class LeaseExpirer {
    */
   readonly #revoke = Buffer.alloc(11, 0x08);
 
-  constructor(replica: Pick<Replica, "propose">, dependencies: LeaseExpirerDependencies) {
+  constructor(replica: Pick<Replication, "propose">, dependencies: LeaseExpirerDependencies) {
     this.#replica = replica;
     this.#dependencies = dependencies;
   }
@@ -86,7 +95,10 @@ export class LeaseExpirer {
  * Resolves when the leader has revoked the leases that were overdue at `atMs`. It gives up if revokes
  * make no progress, as on a full disk, because the member must still start.
  */
-export async function untilExpired(replica: Replica, atMs: number): Promise<void> {
+export async function untilExpired(
+  replica: Pick<Replication, "proposeAsync"> & { readonly lessor: Lessor },
+  atMs: number,
+): Promise<void> {
   const { lessor } = replica;
   for (let size = Number.POSITIVE_INFINITY; lessor.size < size && lessor.hasExpired(atMs); ) {
     size = lessor.size;

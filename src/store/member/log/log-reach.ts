@@ -4,14 +4,11 @@ import { join } from "node:path";
 import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { withFile } from "../../../io/disk/with-file.ts";
 import type { LogPosition } from "../../raft/raft-log.ts";
-import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { WalCorruptError } from "../../wal/errors.ts";
 import { RecordType, segmentFileName, type WalSnapshot } from "../../wal/format.ts";
 import { decodeRecord } from "../../wal/record-decoder.ts";
 import { listSegments, recover, type WalRecovered } from "../../wal/recover.ts";
 import { SegmentReader } from "../../wal/segment-reader.ts";
-import type { MemberOptions } from "../replica/member-options.ts";
-import { databasePath } from "../snapshot/database-swap.ts";
 
 /** Bounds the memory and the time of `oldestStart`. By default, a WAL keeps this many segments. */
 const maxSearchedSegments = 5;
@@ -92,17 +89,4 @@ export async function oldestStart(
       return { index, term: log.startTerm };
   }
   return snapshot;
-}
-
-/** Rejects if a WAL that cannot be read from `applied` is sound from a later snapshot record on. */
-export async function checkNotOutdated(
-  disk: Disk,
-  folder: string,
-  applied: LogPosition,
-  { dataDir = "" }: MemberOptions,
-): Promise<void> {
-  const { index } = await lastSnapshotRecord(disk, folder);
-  if (index <= applied.index || !(await readLogAfter(disk, folder, index))) return;
-  const problem = `the log relies on a database up to entry ${index}, but this one holds data up to entry ${applied.index}`;
-  throw new DatabaseDamagedError(databasePath(join(dataDir, "member")), 0, problem);
 }

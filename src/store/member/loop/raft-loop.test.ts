@@ -9,8 +9,8 @@ import { LogStorage } from "../../raft/log-storage.ts";
 import { makeMessage } from "../../raft/make-message.ts";
 import { type Message, MessageType } from "../../raft/message.ts";
 import { RawNode } from "../../raft/raw-node.ts";
+import { CommandField } from "../apply/command-field.ts";
 import { MemoryLog } from "../log/log.ts";
-import { CommandField } from "../replica/replica.ts";
 import { MemberWorld, turns } from "../testing/member-world.ts";
 import { RaftLoop } from "./raft-loop.ts";
 

@@ -51,7 +51,6 @@ import type { CatchUps } from "../log/catch-ups.ts";
 import type { Log } from "../log/log.ts";
 import { LogWriter } from "../log/log-writer.ts";
 import type { Pauses } from "../metrics/pauses.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
 import type { AppliedPoll } from "./applied-poll.ts";
 import type { Applier } from "./applier.ts";
 import { ApplyFailpointQueue } from "./apply-failpoint-queue.ts";
@@ -98,11 +97,14 @@ export interface LogRetention {
   readonly cachedLogBytes: number;
 }
 
-export interface RaftLoopDependencies
-  extends Pick<
-    ReplicaDependencies,
-    "raw" | "storage" | "log" | "hardState" | "transport" | "clock" | "catchUps"
-  > {
+export interface RaftLoopDependencies {
+  readonly raw: RawNode;
+  readonly storage: LogStorage;
+  readonly log: Log;
+  readonly hardState: HardState;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly catchUps: CatchUps;
   readonly pauses: Pauses;
   readonly proposals: Proposals;
   readonly reads: ReadRounds;

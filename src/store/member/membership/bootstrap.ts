@@ -7,9 +7,8 @@ import { Status } from "../../../base/status.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
 import { firstReply, type PeerClient, type RemoteCluster } from "../../peer/peer-client.ts";
-import { refuseOldMembers } from "../cluster/peer-versions.ts";
 import { BootstrapError } from "./bootstrap-error.ts";
-import { compareVersions } from "./cluster-version.ts";
+import { compareVersions, refuseOldMembers } from "./cluster-version.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
 import { describeUrlMismatch, sameUrls, sameUrlTexts } from "./same-urls.ts";
 

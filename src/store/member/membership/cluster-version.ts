@@ -4,6 +4,7 @@
 
 import { repeat } from "../../../base/async/repeat.ts";
 import type { Logger } from "../../../base/log/logger.ts";
+import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { RemoteVersions } from "../../peer/peer-client.ts";
@@ -47,6 +48,24 @@ export function compareVersions(a: string, b: string): number | undefined {
 /** Returns true for a known version that precedes the oldest etcd that can apply Portal's entries. */
 export function isTooOld(version = ""): boolean {
   return (compareVersions(version, minClusterVersion) ?? 0) < 0;
+}
+
+/** Throws if one of the `members` has answered with a server version before 3.5. */
+export function refuseOldMembers(
+  members: readonly Member[],
+  answers: readonly ({ readonly server: string } | undefined)[],
+): void {
+  const at = answers.findIndex((one) => isTooOld(one?.server));
+  if (at < 0) return;
+  throw new StatusError(
+    Status.FAILED_PRECONDITION,
+    `Cannot join the cluster: ${nameOf(members[at] as Member)} runs etcd ${answers[at]?.server}, which would crash on Portal's log entries. If you added this member, remove it with \`etcdctl member remove\`, or start etcd in its place if the cluster needs its vote. Then upgrade every member to etcd 3.5 or later, or stop all members and convert them in place.`,
+  );
+}
+
+/** Names a member in a message. One that has never started has no name yet. */
+export function nameOf({ ID, name }: Member): string {
+  return `member ${name || ID.toString(16)}`;
 }
 
 /**

@@ -5,8 +5,17 @@ import { LogLostError } from "../../raft/errors.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { WalCorruptError, WalFailedError } from "../../wal/errors.ts";
 import { DataInconsistencyError } from "../maintenance/corruption-checks.ts";
-import type { LogDamage } from "../member-states.ts";
-import type { DatabaseDamage } from "./database/replacement.ts";
+
+export interface DatabaseDamage {
+  readonly kind: "database" | "hash";
+  readonly finding: string;
+  /** The name of the damaged file, without its directory. */
+  readonly fileName?: string;
+  /** If set, only the members with these decimal ids are known to have the right data. */
+  readonly donors?: readonly string[];
+}
+
+export type LogDamage = WalCorruptError | LogLostError;
 
 export function databaseDamageOf(error: unknown): DatabaseDamage | undefined {
   if (error instanceof DatabaseDamagedError)

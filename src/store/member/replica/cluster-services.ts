@@ -1,12 +1,12 @@
 // Creates the services that a member runs on top of replication: membership changes, lease renewals
 // and the cluster version monitor.
 
+import { serverVersion } from "../../../base/versions.ts";
 import type { LoggedCommand } from "../apply/state-machine.ts";
 import { type ConfChangeRequest, Reconfigurer } from "../cluster/reconfigurer.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import { LeaseCalls } from "../leases/lease-calls.ts";
 import { VersionMonitor } from "../membership/cluster-version.ts";
-import { etcdServerVersion } from "./member-status.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 
@@ -61,7 +61,7 @@ export function createClusterServices(
   const versions = new VersionMonitor({
     ...dependencies,
     memberId: options.memberId,
-    version: etcdServerVersion,
+    version: serverVersion,
     isLeader: () => replica.isLeader,
     versionsOf: (member) => calls.versions(member.peerURLs),
     setClusterVersion: (version) => propose(stateMachine.versionCommand(version)),

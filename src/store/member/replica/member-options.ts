@@ -3,10 +3,8 @@
 
 import type { Logger } from "../../../base/log/logger.ts";
 import type { Random } from "../../../base/random.ts";
-import type { Disk } from "../../../io/disk/disk.ts";
 import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
 import type { DiskReserve } from "../../../io/disk/disk-reserve.ts";
-import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { PeerClient } from "../../peer/peer-client.ts";
 import type { Transport } from "../../peer/types.ts";
@@ -15,6 +13,7 @@ import type { DatabaseFiles } from "../../storage/database-files.ts";
 import type { WalCorruptError } from "../../wal/errors.ts";
 import type { RepairStatus } from "../damage/repair-status.ts";
 import type { ScrubberOptions } from "../damage/scrubber.ts";
+import type { MemberFoldersDependencies } from "../disk/member-folders.ts";
 import type { BootstrapOptions, Discover, ListMembers } from "../membership/bootstrap.ts";
 import type { MemberReplica } from "./member-replica.ts";
 import type { ReplicaOptions } from "./replica-options.ts";
@@ -87,7 +86,7 @@ export interface TransportIdentity {
   readonly clusterId: bigint;
 }
 
-export interface MemberDependencies {
+export interface MemberDependencies extends MemberFoldersDependencies {
   readonly clock: Clock;
   /**
    * Returns the time since the machine booted, which preserves lease deadlines across a restart.
@@ -99,8 +98,6 @@ export interface MemberDependencies {
    * member, whose leases then run out while it is closed, unless it has other voters.
    */
   readonly bootId?: string;
-  /** The file system for the WAL and the snapshot files. */
-  readonly disk: Disk;
   /**
    * Watches `disk`, which the caller must have wrapped with `monitoredDisk`, and the default
    * `databases`. Without it, the member does not notice a hung disk.
@@ -114,8 +111,6 @@ export interface MemberDependencies {
   readonly repairStatus?: RepairStatus;
   /** Opens databases by path. Defaults to the LSM tree on the real file system. */
   readonly databases?: DatabaseFiles;
-  /** Locks a directory against other members. Defaults to an inter-process lock on this machine. */
-  readonly lockFolder?: (dataDir: string, memberFolder: string) => Promise<DirectoryLock>;
   /**
    * Called after the directories are locked and before anything in them is read. If it rejects, the
    * member does not open.

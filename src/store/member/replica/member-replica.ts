@@ -16,7 +16,10 @@ import type { PeerHealth } from "../../peer/types.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { RaftStatus, SoftState } from "../../raft/ready.ts";
 import { WalFullError, type WalRefusedError } from "../../wal/errors.ts";
+import type { Alarm } from "../apply/alarm-set.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
+import type { CommandField } from "../apply/command-field.ts";
+import type { MemberAttributes } from "../cluster/publish-attributes.ts";
 import { publishAttributes } from "../cluster/publish-attributes.ts";
 import type { ConfChangeRequest } from "../cluster/reconfigurer.ts";
 import type { ScrubResult } from "../damage/scrubber.ts";
@@ -36,9 +39,8 @@ import { Donor } from "../state-transfer/donor.ts";
 import { type ClusterServices, createClusterServices } from "./cluster-services.ts";
 import { memberStatus } from "./member-status.ts";
 import { createPipeline, type Pipeline } from "./pipeline.ts";
-import type { RepairParts } from "./repair-parts.ts";
-import type { Alarm, CommandField, MembershipChanges, Replica, ReplicaStatus } from "./replica.ts";
-import type { MemberAttributes, ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
+import type { MembershipChanges, Replica, ReplicaStatus } from "./replica.ts";
+import type { RepairParts, ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import { type KnownPeer, TransportBridge } from "./transport-bridge.ts";
 import { WriteAdmission } from "./write-admission.ts";
 
@@ -92,7 +94,8 @@ export class MemberReplica implements Replica {
     this.diskMonitor = dependencies.diskMonitor;
     this.diskProbe = dependencies.diskProbe;
     this.#options = options;
-    this.repairParts = this.#dependencies = dependencies;
+    this.#dependencies = dependencies;
+    this.repairParts = dependencies;
     this.#clock = dependencies.clock;
     this.#raw = dependencies.raw;
     this.membership = dependencies.membership;
@@ -167,7 +170,7 @@ export class MemberReplica implements Replica {
   }
 
   get leaderlessSinceMs(): number | undefined {
-    return this.repairParts.containment.stall?.sinceMs ?? this.#leadership.leaderlessSinceMs;
+    return this.#dependencies.containment.stall?.sinceMs ?? this.#leadership.leaderlessSinceMs;
   }
 
   /** Starts the member. Only a single member waits, until it leads and has replayed its log. */
@@ -257,7 +260,7 @@ export class MemberReplica implements Replica {
       reader.onReadable();
       return;
     }
-    const refusal = this.#outage() ?? this.repairParts.containment.stall?.error;
+    const refusal = this.#outage() ?? this.#dependencies.containment.stall?.error;
     if (refusal || !this.#reads.add(reader, this.#clock.now())) {
       const { code, message } = refusal ?? EtcdErrors.tooManyRequests;
       reader.fail(code, message);
@@ -463,7 +466,7 @@ export class MemberReplica implements Replica {
   }
 
   #onApplied(): void {
-    const { stall } = this.repairParts.containment;
+    const { stall } = this.#dependencies.containment;
     if (stall) this.#reads.failOlderThan(Number.POSITIVE_INFINITY, () => stall.error);
     const { term } = this.#raw;
     const leads = this.isLeader && this.#dependencies.stateMachine.appliedTerm === term;

@@ -1,13 +1,10 @@
 // Builds a member's status report: versions, database size, Raft progress and errors.
 
-import { storageVersionIn } from "../../../base/versions.ts";
+import { serverVersion, storageVersionIn } from "../../../base/versions.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import type { Alarm } from "../apply/alarm-set.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
-import type { Alarm, Replica, ReplicaStatus } from "./replica.ts";
-
-/** The etcd version whose API and file formats Portal implements. */
-export const etcdServerVersion = "3.7.3";
-export const etcdStorageVersion = "3.7.0";
+import type { Replica, ReplicaStatus } from "./replica.ts";
 
 export function memberStatus(
   replica: Replica,
@@ -29,7 +26,7 @@ export function memberStatus(
   );
   if (raw.leader === 0n) errors.push("etcdserver: no leader");
   return {
-    version: etcdServerVersion,
+    version: serverVersion,
     storageVersion: storageVersionIn(replica.clusterVersion),
     dbSizeBytes: Math.max(store.backend.fileBytes?.() ?? size.totalBytes, dbSizeInUseBytes),
     dbSizeInUseBytes,

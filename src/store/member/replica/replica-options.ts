@@ -18,6 +18,7 @@ import type { DamageContainment } from "../damage/damage-containment.ts";
 import type { Scrubber } from "../damage/scrubber.ts";
 import type { DiskHeadroom } from "../disk/disk-headroom.ts";
 import type { DiskProbe } from "../disk/disk-probe.ts";
+import type { HousekeepingOptions } from "../housekeeping/housekeeping.ts";
 import type { CatchUps } from "../log/catch-ups.ts";
 import type { Log } from "../log/log.ts";
 import type { ApplierOptions } from "../loop/applier.ts";
@@ -27,7 +28,7 @@ import type { MemberMetrics } from "../metrics/member-metrics.ts";
 import type { Puller, SnapshotFiles } from "../snapshot/snapshot-files.ts";
 import type { SnapshotExchange } from "../state-transfer/snapshot-exchange.ts";
 
-export interface ReplicaOptions extends ApplierOptions {
+export interface ReplicaOptions extends ApplierOptions, HousekeepingOptions {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** Maximum size of one encoded request, in bytes. */
@@ -45,26 +46,11 @@ export interface ReplicaOptions extends ApplierOptions {
   readonly requestTimeoutMs: number;
   /** Longest time that a closing cluster member waits for its pending proposals. Default: 2 s. */
   readonly drainTimeoutMs?: number;
-  readonly quotaBytes: number;
-  /** Compacts the oldest history instead of refusing writes. See space-reclaimer.ts. */
-  readonly compactsWhenFull?: boolean;
   /**
    * Interval between checks for a due flush. Reaching `flushChanges` or `flushBytes` makes a flush
    * due immediately.
    */
   readonly flushIntervalMs: number;
-  readonly flushChanges: number;
-  /** Minimum time between flushes while the unflushed changes are below those thresholds. */
-  readonly flushDelayMs: number;
-  readonly flushBytes: number;
-  /** Number of applied entries between two snapshot records in the WAL. */
-  readonly snapshotCount: number;
-  /**
-   * Pause between compaction batches. `compactionBatchLimit` is the number of versions that one
-   * batch removes, and defaults to the store's own limit.
-   */
-  readonly compactionSleepMs: number;
-  readonly compactionBatchLimit?: number;
   /** Interval between Raft ticks. A leader sends a heartbeat on every tick. */
   readonly heartbeatMs: number;
   /** Starts the first election early once peers are connected. */
@@ -119,8 +105,8 @@ export interface ReplicaDependencies {
   readonly logger: Logger;
 }
 
-/** The attributes that a member publishes to the cluster. */
-export interface MemberAttributes {
-  readonly name: string;
-  readonly clientUrls: readonly string[];
-}
+/** The components of a running replica that a repair works with. */
+export type RepairParts = Pick<
+  ReplicaDependencies,
+  "raw" | "storage" | "log" | "stateMachine" | "scrubber" | "containment"
+>;

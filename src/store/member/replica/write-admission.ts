@@ -8,10 +8,10 @@ import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { type AlarmSet, AlarmType } from "../apply/alarm-set.ts";
+import { CommandField } from "../apply/command-field.ts";
 import { costOf, Quota } from "../apply/quota.ts";
 import { writesOf } from "../apply/written-keys.ts";
 import type { Housekeeping } from "../housekeeping/housekeeping.ts";
-import { CommandField } from "./replica.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 
 /** Writes are rejected once the unflushed changes exceed this multiple of the flush threshold. */

@@ -4,15 +4,28 @@
 import { anySignal, orAborted } from "../../../base/async/abort.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { unreachable } from "../../peer/no-peers.ts";
+import type { PeerClient } from "../../peer/peer-client.ts";
 import { formatId } from "../../peer/peer-protocol.ts";
 import type { DatabaseOffer, DatabaseRequest, Transport } from "../../peer/types.ts";
 import type { HeldBytes } from "../../storage/backend.ts";
+import type { BootstrapOptions, ListMembers } from "../membership/bootstrap.ts";
 import type { Membership } from "../membership/membership.ts";
-import type { MemberDependencies, MemberOptions } from "../replica/member-options.ts";
 import type { DatabaseDownload } from "../snapshot/database-download.ts";
 import { unavailable } from "./unavailable.ts";
+
+export interface DonorSearchOptions
+  extends Pick<BootstrapOptions, "name" | "peerUrls" | "initialCluster"> {
+  readonly electionTimeoutMs: number;
+}
+
+export interface DonorSearchDependencies {
+  readonly clock: Clock;
+  readonly peerClient?: PeerClient;
+  readonly listMembers?: ListMembers;
+}
 
 type Peer = Pick<Member, "ID" | "peerURLs"> & Partial<Member>;
 type Request = Omit<DatabaseRequest, "isProbe">;
@@ -40,8 +53,8 @@ const leaderPenaltyEntries = 5000;
 const donorWait = { bytesPerMs: 10_000, minElectionTimeouts: 3, maxMs: 60_000 };
 
 export class DonorSearch {
-  readonly #options: MemberOptions;
-  readonly #dependencies: MemberDependencies;
+  readonly #options: DonorSearchOptions;
+  readonly #dependencies: DonorSearchDependencies;
   #request: Request;
   readonly #membership: Membership;
   readonly #peers = new Map<bigint, Peer>();
@@ -51,8 +64,8 @@ export class DonorSearch {
   #transport: Transport | undefined;
 
   constructor(
-    options: MemberOptions,
-    dependencies: MemberDependencies,
+    options: DonorSearchOptions,
+    dependencies: DonorSearchDependencies,
     request: Request,
     membership: Membership,
   ) {

@@ -3,30 +3,52 @@
 // the readable parts of its history.
 
 import { anySignal, listenForAbort, orAborted } from "../../../base/async/abort.ts";
+import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
+import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
+import type { Store } from "../../mvcc/store.ts";
 import { readMetadata } from "../../mvcc/tables/meta-table.ts";
 import type { DatabaseOffer, DatabaseRequest } from "../../peer/types.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
+import type { StateMachine } from "../apply/state-machine.ts";
+import type { DamageContainment } from "../damage/damage-containment.ts";
+import type { CatchUps } from "../log/catch-ups.ts";
 import type { RaftLoop } from "../loop/raft-loop.ts";
-import type { Replica } from "../replica/replica.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
+import type { Replication } from "../loop/replication.ts";
+import type { Membership } from "../membership/membership.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
 import { offerHistory } from "./history-exchange.ts";
 import { damagedToo, unavailable } from "./unavailable.ts";
+
+export interface DonorDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: MemberMetrics;
+  readonly diskMonitor: DiskMonitor;
+  readonly raw: RawNode;
+  readonly catchUps: CatchUps;
+  readonly store: Store;
+  readonly membership: Membership;
+  readonly stateMachine: StateMachine;
+  readonly containment: DamageContainment;
+}
 
 const applyPollMs = 10;
 
 export class Donor {
   /** The revision at which this member last had the majority's hash under a CORRUPT alarm. */
   verifiedRevision: number | undefined;
-  readonly #replica: Replica;
+  readonly #replica: Replication;
   readonly #loop: RaftLoop;
-  readonly #dependencies: ReplicaDependencies;
+  readonly #dependencies: DonorDependencies;
   /** A peer's new request aborts its previous transfer. */
   readonly #transfers = new Map<bigint, AbortController>();
   #closing = new AbortController();
 
-  constructor(replica: Replica, loop: RaftLoop, dependencies: ReplicaDependencies) {
+  constructor(replica: Replication, loop: RaftLoop, dependencies: DonorDependencies) {
     this.#replica = replica;
     this.#loop = loop;
     this.#dependencies = dependencies;
@@ -86,11 +108,12 @@ export class Donor {
   }
 
   #flushed(): number {
-    return readMetadata(this.#replica.store.backend).revision;
+    return readMetadata(this.#dependencies.store.backend).revision;
   }
 
   #checkHealthy({ history }: DatabaseRequest): void {
-    const { memberId, store, isStopped, diskMonitor } = this.#replica;
+    const { memberId, isStopped } = this.#replica;
+    const { store, diskMonitor } = this.#dependencies;
     if (isStopped) throw unavailable("it is stopping");
     if (this.#dependencies.containment.damage && !history) throw damagedToo();
     if (diskMonitor.state === "hung") throw unavailable("its disk hangs");
@@ -102,7 +125,8 @@ export class Donor {
   }
 
   #describe(index: number, chunks: DatabaseOffer["chunks"]): DatabaseOffer {
-    const { raftTerm, isLeader, store } = this.#replica;
+    const { raftTerm, isLeader } = this.#replica;
+    const { store } = this.#dependencies;
     return { index, raftTerm, isLeader, sizeBytes: store.size().totalBytes, chunks };
   }
 }

@@ -9,17 +9,21 @@
 import { orAborted } from "../../../base/async/abort.ts";
 import { closeAndThrow } from "../../../base/async/close-all.ts";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import type { DatabaseRequest } from "../../peer/types.ts";
 import type { Message, Snapshot } from "../../raft/message.ts";
-import type { ReplicaDependencies } from "../replica/replica-options.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
 import { type DatabaseDownload, isDonorFailure } from "../snapshot/database-download.ts";
 import type { Deliver, Puller, SnapshotPoint } from "../snapshot/snapshot-files.ts";
 import type { DonorSearch } from "./donor-search.ts";
 import { unavailable } from "./unavailable.ts";
 
-export interface SnapshotPullerDependencies
-  extends Pick<ReplicaDependencies, "clock" | "logger" | "raw"> {
+export interface SnapshotPullerDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly raw: RawNode;
   readonly download: DatabaseDownload;
   searchDonors(committed: DatabaseRequest["committed"]): DonorSearch;
   /** Resolves when this member has applied all entries that are committed now. */

@@ -20,11 +20,11 @@ import {
   TxnResponse,
 } from "../../../wire/generated/rpc.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
+import { CommandField } from "../apply/command-field.ts";
 import { RepairStatus } from "../damage/repair-status.ts";
 import type { Proposer } from "../loop/proposals.ts";
 import { type MemberOptions, type OpenedMember, openMember } from "../open-member.ts";
 import type { MemberReplica } from "../replica/member-replica.ts";
-import { CommandField } from "../replica/replica.ts";
 import { CrashableDatabase, nextTurn } from "./crashable-backend.ts";
 import { CrashableDatabases } from "./crashable-databases.ts";
 

@@ -17,16 +17,14 @@ import {
   maxChunkBytes,
   writeChangeHeader,
 } from "../tables/history-chunk.ts";
-import { compareRevisions, type KeyMeta, type Location } from "../tables/row-codec.ts";
+import {
+  compareRevisions,
+  type KeyMeta,
+  type Location,
+  type StagedRow,
+} from "../tables/row-codec.ts";
 import { Change, OpenChunk, type ValueSource } from "./change.ts";
 import { type DeleteBlock, type PackedDelete, PackedDeletes } from "./packed-deletes.ts";
-
-export interface StagedRow {
-  readonly table: TableName;
-  readonly key: Buffer;
-  /** The new value, or undefined to delete the row. */
-  readonly value: Uint8Array | undefined;
-}
 
 const noSlab = Buffer.alloc(0);
 const slabBytes = 256 * 1024;

@@ -35,10 +35,11 @@
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { type Backend, isDataLoss } from "../../storage/backend.ts";
-import { Memtable, type StagedRow } from "../memtable/memtable.ts";
+import { Memtable } from "../memtable/memtable.ts";
 import { KeyCounts } from "../tables/key-counts.ts";
 import type { KeySpan } from "../tables/key-span.ts";
 import type { StoreMetadata } from "../tables/meta-table.ts";
+import type { StagedRow } from "../tables/row-codec.ts";
 import { Prefetcher } from "./prefetcher.ts";
 import { ReadCache } from "./read-cache.ts";
 import { type LiveVersion, type Page, Reader } from "./reader.ts";

@@ -8,9 +8,9 @@
 import { latin1Bytes, readUint32, writeUint32 } from "../../../base/bytes.ts";
 import { lowerBound } from "../../../base/collections/sorted-keys.ts";
 import type { Tables } from "../../storage/backend.ts";
-import type { StagedRow } from "../memtable/memtable.ts";
 import { foldedKeyBytes } from "./folded-keys.ts";
 import type { KeySpan } from "./key-span.ts";
+import type { StagedRow } from "./row-codec.ts";
 
 /** Visits the live keys of a range in order, until the visitor returns false. */
 export type KeyLister = (

@@ -2,6 +2,7 @@
 // that are waiting to be written.
 
 import { asBuffer, readUint32, readUint64, writeUint32, writeUint64 } from "../../../base/bytes.ts";
+import type { TableName } from "../../storage/backend.ts";
 
 /**
  * The location of a change in history: its revision, and the revision that identifies its chunk.
@@ -21,6 +22,14 @@ export interface KeyMeta extends Location {
   readonly create: number;
   readonly version: number;
   readonly lease: bigint;
+}
+
+/** A row that the next flush will write. */
+export interface StagedRow {
+  readonly table: TableName;
+  readonly key: Buffer;
+  /** The new value, or undefined to delete the row. */
+  readonly value: Uint8Array | undefined;
 }
 
 /** Length of a chunk's key: an 8-byte main revision and a 4-byte sub-revision, both big-endian. */

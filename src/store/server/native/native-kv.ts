@@ -9,7 +9,8 @@ import { PutView, RangeView } from "../../../wire/kv-requests.ts";
 import { type Call, type CallerSource, refuseStale } from "../../api/auth/callers.ts";
 import { checkPut } from "../../api/kv/txn-check.ts";
 import type { LimitsGuard } from "../../api/limits/limits-guard.ts";
-import { CommandField, type Replica } from "../../member/replica/replica.ts";
+import { CommandField } from "../../member/apply/command-field.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 
 export interface NativeKvDependencies {
   readonly replica: Replica;

@@ -25,6 +25,7 @@ import { finishRebuild } from "../../../wal/create-log.ts";
 import { toRefusedError, WalCorruptError } from "../../../wal/errors.ts";
 import type { WalSnapshot } from "../../../wal/format.ts";
 import { scanLog } from "../../../wal/scan-log.ts";
+import { appliedOf } from "../../apply/state-machine.ts";
 import type { Damage } from "../../damage/repair-status.ts";
 import { verifyTableFile } from "../../damage/verify-files.ts";
 import { mebibytesToFree } from "../../disk/disk-health.ts";
@@ -32,7 +33,6 @@ import { logFolderOf } from "../../disk/member-folders.ts";
 import { canReplayTo, lastSnapshotRecord, oldestStart, readLogAfter } from "../../log/log-reach.ts";
 import { readVoteRecord, writeVoteRecord } from "../../log/vote-record.ts";
 import { encodeConfState } from "../../membership/conf-state.ts";
-import { appliedOf } from "../../open-state.ts";
 import type {
   MemberDependencies,
   MemberOptions,
@@ -44,11 +44,12 @@ import { pointOf } from "../../snapshot/write-database-file.ts";
 import { adviceFor, type Candidate, DonorSearch } from "../../state-transfer/donor-search.ts";
 import { offerHistory } from "../../state-transfer/history-exchange.ts";
 import { unavailable } from "../../state-transfer/unavailable.ts";
+import type { DatabaseDamage } from "../damage-of.ts";
 import { type OpenedLog, openLog } from "../log/open-log.ts";
 import { findOwnMember } from "../log/rejoin.ts";
 import type { RepairRecord } from "../repair-record.ts";
 import { findContradiction } from "./find-contradiction.ts";
-import type { DatabaseDamage, Replacement } from "./replacement.ts";
+import type { Replacement } from "./replacement.ts";
 import { Witness } from "./witness.ts";
 
 export interface DatabaseRepairDependencies extends MemberDependencies {

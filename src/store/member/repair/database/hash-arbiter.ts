@@ -12,12 +12,12 @@ import type { KeyValueHash } from "../../../mvcc/hash/history-hash.ts";
 import { noPeerClient } from "../../../peer/no-peers.ts";
 import { firstReply } from "../../../peer/peer-client.ts";
 import { AlarmType } from "../../apply/alarm-set.ts";
+import { CommandField } from "../../apply/command-field.ts";
 import { DataInconsistencyError } from "../../maintenance/corruption-checks.ts";
 import { agreeingMajority } from "../../maintenance/corruption-rules.ts";
 import { hashKvIncrementally } from "../../maintenance/incremental-hash.ts";
 import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 import type { MemberReplica } from "../../replica/member-replica.ts";
-import { CommandField } from "../../replica/replica.ts";
 import { DonorSearch } from "../../state-transfer/donor-search.ts";
 import type { RepairRecord } from "../repair-record.ts";
 

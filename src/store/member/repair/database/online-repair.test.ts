@@ -8,7 +8,7 @@ import {
   TxnRequest,
 } from "../../../../wire/generated/rpc.ts";
 import type { TableName } from "../../../storage/backend.ts";
-import { CommandField } from "../../replica/replica.ts";
+import { CommandField } from "../../apply/command-field.ts";
 import { blocksOf, zeroBlock } from "../../testing/damage-world.ts";
 import { bytes, type Command, dump, grantCommand, putCommand } from "../../testing/member-world.ts";
 import { type ClusterMember, RepairCluster } from "../../testing/repair-cluster.ts";

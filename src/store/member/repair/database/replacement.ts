@@ -17,15 +17,7 @@ import { makeDurableFolder } from "../../../../io/disk/durable-folder.ts";
 import { withFile } from "../../../../io/disk/with-file.ts";
 import { encodeChecked, readChecked } from "../../disk/checked-file.ts";
 import { downloadFolderName } from "../../snapshot/database-download.ts";
-
-export interface DatabaseDamage {
-  readonly kind: "database" | "hash";
-  readonly finding: string;
-  /** The name of the damaged file, without its directory. */
-  readonly fileName?: string;
-  /** If set, only the members with these decimal ids are known to have the right data. */
-  readonly donors?: readonly string[];
-}
+import type { DatabaseDamage } from "../damage-of.ts";
 
 const markerName = "db.damaged";
 

@@ -21,7 +21,7 @@ import type { HardState } from "../../../raft/types.ts";
 import type { WalSnapshot } from "../../../wal/format.ts";
 import type { Log } from "../../log/log.ts";
 import { LogWriter } from "../../log/log-writer.ts";
-import { coreConfig } from "../../open-member.ts";
+import { coreConfig } from "../../replica/core-config.ts";
 import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 import type { DonorSearch } from "../../state-transfer/donor-search.ts";
 import { damagedToo } from "../../state-transfer/unavailable.ts";

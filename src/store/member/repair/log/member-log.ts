@@ -1,20 +1,24 @@
 // Opens the log of a member whose database is open. The database tells whether there are peers to
 // repair from, and where they are.
 
+import { join } from "node:path";
 import { latin1Bytes } from "../../../../base/bytes.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
+import type { Disk } from "../../../../io/disk/disk.ts";
 import { ConfChange } from "../../../../wire/generated/raft.ts";
 import type { Member } from "../../../../wire/generated/rpc.ts";
 import { formatId } from "../../../peer/peer-protocol.ts";
 import type { LogPosition } from "../../../raft/raft-log.ts";
 import { type Entry, EntryType } from "../../../raft/types.ts";
 import type { Backend } from "../../../storage/backend.ts";
+import { DatabaseDamagedError } from "../../../storage/errors.ts";
 import { MetaKey } from "../../apply/state-machine.ts";
-import { checkNotOutdated } from "../../log/log-reach.ts";
+import { lastSnapshotRecord, readLogAfter } from "../../log/log-reach.ts";
 import { readVoteRecord } from "../../log/vote-record.ts";
 import { Membership } from "../../membership/membership.ts";
 import { sameUrlTexts } from "../../membership/same-urls.ts";
 import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
+import { databasePath } from "../../snapshot/database-swap.ts";
 import { RepairRecord } from "../repair-record.ts";
 import { readDoubt } from "./doubt-marker.ts";
 import { type OpenedLog, openLog } from "./open-log.ts";
@@ -143,4 +147,17 @@ function isOnlyVoter(
   const [first, second] = membership.voters();
   if (first === undefined) return initialCluster.length === 1 && clusterState === "new";
   return second === undefined && first.ID === (id ?? first.ID);
+}
+
+/** Rejects if a WAL that cannot be read from `applied` is sound from a later snapshot record on. */
+async function checkNotOutdated(
+  disk: Disk,
+  folder: string,
+  applied: LogPosition,
+  { dataDir = "" }: MemberOptions,
+): Promise<void> {
+  const { index } = await lastSnapshotRecord(disk, folder);
+  if (index <= applied.index || !(await readLogAfter(disk, folder, index))) return;
+  const problem = `the log relies on a database up to entry ${index}, but this one holds data up to entry ${applied.index}`;
+  throw new DatabaseDamagedError(databasePath(join(dataDir, "member")), 0, problem);
 }

@@ -12,7 +12,7 @@ import { memberJson } from "../../../../wire/member-json.ts";
 import { BboltWriter } from "../../../storage/bbolt/bbolt-writer.ts";
 import { Wal } from "../../../wal/wal.ts";
 import { encodeCommand } from "../../apply/command.ts";
-import { CommandField } from "../../replica/replica.ts";
+import { CommandField } from "../../apply/command-field.ts";
 
 export const term = 2;
 const member = { ID: 7n, name: "n1", peerURLs: ["http://127.0.0.1:2380"], clientURLs: [] };

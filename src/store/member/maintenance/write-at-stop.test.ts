@@ -2,20 +2,20 @@
 // etcd on the result.
 
 import { expect, test } from "vitest";
-import { encodeUint64 } from "../../base/bytes.ts";
-import { recordingLogger } from "../../base/testing/recording-logger.ts";
-import { readAt, withFile } from "../../io/disk/with-file.ts";
-import { systemClock as clock } from "../../io/time/clock.ts";
-import { Store } from "../mvcc/store.ts";
-import { BboltFile } from "../storage/bbolt/bbolt-file.ts";
-import { decodeMetaPage, encodeMetaPage, type Meta } from "../storage/bbolt/format.ts";
-import { MemoryBackend } from "../storage/memory-backend.ts";
-import { recover } from "../wal/recover.ts";
-import { lastSnapshotRecord } from "./log/log-reach.ts";
-import { buildDatabase } from "./snapshot/build-database.ts";
-import { isPlaceholder } from "./snapshot/db-placeholder.ts";
-import { MemberWorld } from "./testing/member-world.ts";
-import { RepairCluster } from "./testing/repair-cluster.ts";
+import { encodeUint64 } from "../../../base/bytes.ts";
+import { recordingLogger } from "../../../base/testing/recording-logger.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
+import { systemClock as clock } from "../../../io/time/clock.ts";
+import { Store } from "../../mvcc/store.ts";
+import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
+import { decodeMetaPage, encodeMetaPage, type Meta } from "../../storage/bbolt/format.ts";
+import { MemoryBackend } from "../../storage/memory-backend.ts";
+import { recover } from "../../wal/recover.ts";
+import { lastSnapshotRecord } from "../log/log-reach.ts";
+import { buildDatabase } from "../snapshot/build-database.ts";
+import { isPlaceholder } from "../snapshot/db-placeholder.ts";
+import { MemberWorld } from "../testing/member-world.ts";
+import { RepairCluster } from "../testing/repair-cluster.ts";
 
 const path = "/data/member/snap/db";
 const value = "v".repeat(20_000);

@@ -17,17 +17,17 @@
 // In that case it takes the directory over again (see adopt-etcd-data.ts).
 
 import { join } from "node:path";
-import { updateCrc32c } from "../../base/encoding/crc32c.ts";
-import { formatDuration } from "../../base/text/durations.ts";
-import type { Disk } from "../../io/disk/disk.ts";
-import { writeTextFile } from "../../io/disk/text-file.ts";
-import { ConfState, Snapshot, SnapshotFile } from "../../wire/generated/raft.ts";
-import { encodeConfState } from "./membership/conf-state.ts";
-import type { OpenedState } from "./open-state.ts";
-import type { MemberDependencies, MemberOptions } from "./replica/member-options.ts";
-import type { MemberReplica } from "./replica/member-replica.ts";
-import { ensurePlaceholder, etcdDatabasePath, isPlaceholder } from "./snapshot/db-placeholder.ts";
-import { type DatabaseFileInfo, writeDatabaseFile } from "./snapshot/write-database-file.ts";
+import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
+import { formatDuration } from "../../../base/text/durations.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import { writeTextFile } from "../../../io/disk/text-file.ts";
+import { ConfState, Snapshot, SnapshotFile } from "../../../wire/generated/raft.ts";
+import { encodeConfState } from "../membership/conf-state.ts";
+import type { MemberDependencies, MemberOptions } from "../replica/member-options.ts";
+import type { MemberReplica } from "../replica/member-replica.ts";
+import type { Takeover } from "../snapshot/adopt-etcd-data.ts";
+import { ensurePlaceholder, etcdDatabasePath, isPlaceholder } from "../snapshot/db-placeholder.ts";
+import { type DatabaseFileInfo, writeDatabaseFile } from "../snapshot/write-database-file.ts";
 
 const maxQuotaShare = 0.8;
 
@@ -37,13 +37,15 @@ const maxQuotaShare = 0.8;
  */
 export async function writeAtStop(
   replica: MemberReplica,
-  { store, log, takeover }: OpenedState,
+  takeover: Takeover | undefined,
   { dataDir, writesBboltOnStop }: MemberOptions,
   { disk, clock, logger }: MemberDependencies,
 ): Promise<void> {
   if (!writesBboltOnStop || dataDir === undefined || replica.failure) return;
   // An unfinished takeover leaves etcd's own database.
   if (takeover?.isFinished === false) return;
+  const { store } = replica;
+  const { log } = replica.repairParts;
   const memberFolder = join(dataDir, "member");
   const path = etcdDatabasePath(memberFolder);
   const lines = logger?.named("node/snapshot/write-at-stop");

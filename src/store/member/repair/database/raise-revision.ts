@@ -4,21 +4,20 @@
 // return to the old revisions. The log is therefore cut at the database's position.
 
 import { join } from "node:path";
-import { assert } from "../../base/assert.ts";
-import { latin1Bytes } from "../../base/bytes.ts";
-import type { Disk } from "../../io/disk/disk.ts";
-import { readMetadata } from "../mvcc/tables/meta-table.ts";
-import { WriteBatch } from "../storage/backend.ts";
-import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
-import { recover } from "../wal/recover.ts";
-import { MetaKey } from "./apply/state-machine.ts";
-import { Membership } from "./membership/membership.ts";
-import { appliedOf } from "./open-state.ts";
-import { removeBroken } from "./repair/log/repair-log.ts";
-import { rewriteLog } from "./repair/log/rewrite-log.ts";
-import { databasePath } from "./snapshot/database-swap.ts";
-import { raiseRevision } from "./snapshot/restore-archive.ts";
-import { bumpedRevision } from "./snapshot/revision-limits.ts";
+import { assert } from "../../../../base/assert.ts";
+import { latin1Bytes } from "../../../../base/bytes.ts";
+import type { Disk } from "../../../../io/disk/disk.ts";
+import { readMetadata } from "../../../mvcc/tables/meta-table.ts";
+import { WriteBatch } from "../../../storage/backend.ts";
+import { LsmDatabaseFiles } from "../../../storage/lsm/lsm-database-files.ts";
+import { recover } from "../../../wal/recover.ts";
+import { appliedOf, MetaKey } from "../../apply/state-machine.ts";
+import { Membership } from "../../membership/membership.ts";
+import { databasePath } from "../../snapshot/database-swap.ts";
+import { raiseRevision } from "../../snapshot/restore-archive.ts";
+import { bumpedRevision } from "../../snapshot/revision-limits.ts";
+import { removeBroken } from "../log/repair-log.ts";
+import { rewriteLog } from "../log/rewrite-log.ts";
 
 /**
  * Adds `bump` to the revision, and marks all history as compacted. The member must have stopped
