@@ -113,11 +113,63 @@ export const insides = {
     commands: ["planner", "shared"],
     transfer: ["commands", "planner", "shared"],
   },
-  // The member's table goes here.
+  "store/member": {
+    metrics: [],
+    membership: [],
+    apply: ["metrics", "membership"],
+    disk: ["apply"],
+    log: [],
+    damage: ["membership", "apply", "disk", "log"],
+    snapshot: ["membership", "apply", "disk", "log"],
+    loop: ["metrics", "apply", "log", "damage"],
+    leadership: ["metrics", "membership", "damage"],
+    "state-transfer": ["metrics", "membership", "apply", "log", "damage", "snapshot", "loop"],
+    cluster: ["metrics", "membership", "apply", "loop", "leadership", "state-transfer"],
+    leases: ["metrics", "membership", "apply", "disk", "loop", "leadership", "cluster"],
+    housekeeping: [
+      "metrics",
+      "membership",
+      "apply",
+      "disk",
+      "log",
+      "damage",
+      "loop",
+      "state-transfer",
+      "leases",
+    ],
+    replica: [
+      "metrics",
+      "membership",
+      "apply",
+      "disk",
+      "log",
+      "damage",
+      "snapshot",
+      "loop",
+      "leadership",
+      "state-transfer",
+      "cluster",
+      "leases",
+      "housekeeping",
+    ],
+    maintenance: ["membership", "apply", "snapshot", "replica"],
+    repair: [
+      "membership",
+      "apply",
+      "disk",
+      "log",
+      "damage",
+      "snapshot",
+      "state-transfer",
+      "replica",
+      "maintenance",
+    ],
+    compat: [],
+  },
 };
 
 /** Folders that still contain cycles between subfolders. */
-export const toleratedCycles = ["src/store/api", "src/store/member", "src/store/mvcc"];
+export const toleratedCycles = [];
 
 /**
  * Additional folders from which only types may be imported. Types from folders reachable through
