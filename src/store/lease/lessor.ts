@@ -1,6 +1,7 @@
 // The lessor tracks leases, their attached keys and their expiry. Every member applies the same
-// lease commands in log order, but only the primary (the Raft leader) expires leases.
-// lease-deadline.ts explains why a lease never expires early when the leader changes.
+// lease commands in log order, but only the primary (the Raft leader) expires leases, with the
+// schedule of lease-schedule.ts. lease-deadline.ts explains why a lease never expires early when the
+// leader changes.
 //
 // The lessor does no I/O and sets no timers. Callers pass the time, in monotonic milliseconds. Rows
 // are staged with the command that changes them, so they are as durable as the rest of its writes.
@@ -18,9 +19,9 @@ import {
   notifyWaiters,
 } from "./lease.ts";
 import { extendForNewTerm, renewalSlackMs } from "./lease-deadline.ts";
-import { LeaseHeap } from "./lease-heap.ts";
 import { LeaseKeyRows } from "./lease-key-rows.ts";
 import { LeaseKeySet } from "./lease-key-set.ts";
+import { LeaseSchedule, revokeRetryMs } from "./lease-schedule.ts";
 import { stampOf, withStamp } from "./lease-stamp.ts";
 import { LeaseTimeline } from "./lease-timeline.ts";
 import type {
@@ -38,11 +39,6 @@ const maxCheckpointBatch = 1000;
 /** The longest key that is kept in a Lease object. It bounds the heap that one lease takes. */
 const maxOnlyKeyBytes = 128;
 const leasesPerStep = 256;
-/**
- * Maximum number of heap entries that one call of `expired` examines. Most belong to leases that
- * have since been renewed.
- */
-const maxHeapPops = 8192;
 const anchorRow = latin1Bytes("leaseAnchor");
 const pledgeRow = latin1Bytes("leasePledge");
 /** The keys of the rows in the `meta` table that are needed to interpret stored deadlines. */
@@ -75,27 +71,16 @@ export interface LeaseTimes {
   readonly keys: Iterable<string>;
 }
 
-/** The time after which an expired lease that has not been revoked is reported again. */
-const revokeRetryMs = 3000;
-
 export class Lessor {
   readonly #leases = new Map<bigint, Lease>();
-  readonly #expiries = new LeaseHeap();
-  readonly #checkpoints = new LeaseHeap();
+  /** It is empty unless this member is the primary. */
+  readonly #schedule: LeaseSchedule;
   readonly #rows: LeaseRows;
   readonly #keys = new LeaseKeySet();
   readonly #keyRows = new LeaseKeyRows();
   readonly #minTtl: number;
-  readonly #checkpointIntervalMs: number;
   readonly #graceMs: number;
   readonly #dependencies: LessorDependencies;
-  /**
-   * Batches of leases that were reported as expired, ordered by the time at which they are reported
-   * again.
-   */
-  readonly #retryQueue: { readonly leases: readonly Lease[]; readonly retryMs: number }[] = [];
-  /** The number of leases that were reported as expired and are not revoked yet. */
-  #revokingCount = 0;
   #timeline: LeaseTimeline;
   #isPrimary = false;
   /**
@@ -111,7 +96,7 @@ export class Lessor {
     this.#rows = dependencies.rows;
     this.#dependencies = dependencies;
     this.#minTtl = options.minTtlSeconds;
-    this.#checkpointIntervalMs = options.checkpointIntervalMs ?? 0;
+    this.#schedule = new LeaseSchedule(options.checkpointIntervalMs ?? 0);
     this.#graceMs = options.graceMs ?? 0;
     this.#timeline = this.#restore(dependencies.backend);
   }
@@ -188,7 +173,7 @@ export class Lessor {
     const lease = new Lease(id, Math.max(ttl, this.#minTtl), 0);
     this.#leases.set(id, lease);
     this.#setDeadline(lease, nowMs + lease.ttl * 1000, nowMs);
-    if (this.#isPrimary) this.#scheduleExpiry(lease, nowMs);
+    if (this.#isPrimary) this.#schedule.add(lease, nowMs);
     return { ttl: lease.ttl };
   }
 
@@ -199,14 +184,10 @@ export class Lessor {
     for (const key of this.keysOf(id)) this.detach(id, key);
     this.#leases.delete(id);
     lease.isRevoked = true;
-    if (lease.isRevoking && --this.#revokingCount === 0) this.#retryQueue.length = 0;
+    this.#schedule.onRevoked(lease);
     this.#rows.stage("lease", encodeLeaseId(id), undefined);
     notifyWaiters(lease, true);
-    // Purge the heaps occasionally. Otherwise a lease that is revoked early stays in memory until
-    // its original expiry.
-    for (const heap of [this.#expiries, this.#checkpoints]) {
-      if (heap.size > 2 * this.size + maxHeapPops) heap.retain((one) => !one.isRevoked);
-    }
+    this.#schedule.purge(this.size);
   }
 
   /**
@@ -224,7 +205,7 @@ export class Lessor {
       lease.hasUsedGrace = false;
       this.#setDeadline(lease, deadlineMs, nowMs);
     }
-    if (this.#isPrimary) this.#scheduleCheckpoint(lease, nowMs);
+    if (this.#isPrimary) this.#schedule.addCheckpoint(lease, nowMs);
   }
 
   /** Applies the leader's pledge to log the renewals of its term. */
@@ -341,58 +322,25 @@ export class Lessor {
    * await revocation at a time. A lease that still exists after `revokeRetryMs` is returned again.
    */
   expired(nowMs: number, limit: number): bigint[] {
-    const due: Lease[] = [];
-    while (this.#retryQueue[0] && this.#retryQueue[0].retryMs <= nowMs) {
-      for (const lease of this.#retryQueue.shift()?.leases ?? [])
-        if (lease.isRevoking && !lease.isRevoked) due.push(lease);
-    }
-    for (let pops = 0; pops < maxHeapPops && this.#revokingCount < limit; pops++) {
-      if (this.#expiries.firstTimeMs > nowMs) break;
-      const lease = this.#expiries.pop() as Lease;
-      if (lease.isRevoked) continue;
-      if (lease.expiryMs <= nowMs) {
-        lease.isRevoking = true;
-        this.#revokingCount++;
-        due.push(lease);
-      } else this.#expiries.push(lease, lease.expiryMs);
-    }
-    if (due.length > 0) this.#retryQueue.push({ leases: due, retryMs: nowMs + revokeRetryMs });
-    return due.map((lease) => lease.id);
+    return this.#schedule.expired(nowMs, limit);
   }
 
   /** Returns true while expired leases await revocation, or `expired` has some to examine by `atMs`. */
   hasExpired(atMs: number): boolean {
-    return this.#revokingCount > 0 || this.#expiries.firstTimeMs <= atMs;
+    return this.#schedule.hasExpired(atMs);
   }
 
   /** Lets an expired lease that cannot be revoked live until `untilMs`. */
   postponeExpiry(id: bigint, untilMs: number): void {
     const lease = this.#leases.get(id);
     if (!lease?.isRevoking) return;
-    lease.isRevoking = false;
-    this.#revokingCount--;
-    lease.expiryMs = untilMs;
-    this.#expiries.push(lease, untilMs);
+    this.#schedule.postpone(lease, untilMs);
     notifyWaiters(lease, false);
   }
 
   /** Returns the leases whose remaining TTL is due to be logged. */
   dueCheckpoints(nowMs: number, limit = maxCheckpointBatch): LeaseCheckpoint[] {
-    const due: LeaseCheckpoint[] = [];
-    if (!this.#isPrimary) return due;
-    while (due.length < limit && this.#checkpoints.firstTimeMs <= nowMs) {
-      const lease = this.#checkpoints.pop() as Lease;
-      lease.awaitsCheckpoint = false;
-      if (lease.isRevoked || lease.expiryMs <= nowMs) continue;
-      const remainingTtl = Math.ceil((lease.expiryMs - nowMs) / 1000);
-      if (remainingTtl >= lease.ttl) {
-        // The lease was just renewed and has its full TTL, so there is nothing to log yet.
-        this.#scheduleCheckpoint(lease, nowMs);
-      } else {
-        due.push({ id: lease.id, remainingTtl });
-      }
-    }
-    return due;
+    return this.#isPrimary ? this.#schedule.dueCheckpoints(nowMs, limit) : [];
   }
 
   /**
@@ -403,17 +351,14 @@ export class Lessor {
     this.demote();
     this.#isPrimary = true;
     this.#pledgeDueMs = nowMs;
-    for (const lease of this.#leases.values()) this.#scheduleExpiry(lease, nowMs);
+    for (const lease of this.#leases.values()) this.#schedule.add(lease, nowMs);
   }
 
   /** Stops expiring leases because this member is no longer the leader. */
   demote(): void {
     if (!this.#isPrimary) return;
     this.#isPrimary = false;
-    this.#revokingCount = 0;
-    this.#retryQueue.length = 0;
-    this.#expiries.clear();
-    this.#checkpoints.clear();
+    this.#schedule.clear();
     for (const lease of this.#leases.values()) {
       lease.expiryMs = Number.POSITIVE_INFINITY;
       lease.awaitsCheckpoint = false;
@@ -443,22 +388,6 @@ export class Lessor {
   #stageAnchor(nowMs: number): void {
     const anchor = this.#timeline.dueAnchor(nowMs);
     if (anchor) this.#rows.stage("meta", anchorRow, anchor);
-  }
-
-  #scheduleExpiry(lease: Lease, nowMs: number): void {
-    lease.expiryMs = lease.deadlineMs;
-    // A renewal sets the expiry to one TTL from then, which can be before the deadline. The heap
-    // entry must not be later.
-    this.#expiries.push(lease, Math.min(lease.deadlineMs, nowMs + lease.ttl * 1000));
-    this.#scheduleCheckpoint(lease, nowMs);
-  }
-
-  #scheduleCheckpoint(lease: Lease, nowMs: number): void {
-    const intervalMs = this.#checkpointIntervalMs;
-    if (intervalMs === 0 || lease.effectiveTtl * 1000 <= intervalMs) return;
-    if (lease.awaitsCheckpoint) return;
-    lease.awaitsCheckpoint = true;
-    this.#checkpoints.push(lease, nowMs + intervalMs);
   }
 
   /** Returns false if the lease already has the key. */
