@@ -1,38 +1,24 @@
-// Schedules and runs the LSM compactions that compaction-picker.ts selects. These merge sorted runs
-// and never change what a read returns. They are distinct from MVCC compaction, etcd's Compact,
-// which deletes old revisions through ordinary commits.
+// Schedules the LSM compactions that compaction-picker.ts selects, and installs their results. They
+// merge sorted runs (merge-runner.ts) and never change what a read returns. They are distinct from
+// MVCC compaction, etcd's Compact, which deletes old revisions through ordinary commits.
 //
 // One L0 compaction and two other compactions may run at once, so that a compaction that takes
 // minutes does not block the small ones. If runs pile up behind two long compactions, a third one
 // may start. A failed compaction changes nothing and is retried with backoff.
 //
-// A run with a damaged block stays as it is, and the runs on either side are still merged.
-//
 // On a nearly full disk, `history` is compacted in steps that need little space (see headroom.ts).
 //
 // Invariant: no run is an input of two compactions at the same time.
 
-import { basename } from "node:path";
 import { SerialQueue } from "../../../../base/async/serial-queue.ts";
 import type { Logger } from "../../../../base/log/logger.ts";
-import type { Disk } from "../../../../io/disk/disk.ts";
-import type { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
 import { isNoSpace } from "../../../../io/disk/no-space.ts";
-import type { Clock, Timer } from "../../../../io/time/clock.ts";
+import type { Timer } from "../../../../io/time/clock.ts";
 import { type TableName, tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
-import { filterBytesFor } from "../format/bloom-filter.ts";
-import {
-  allRuns,
-  garbageOf,
-  type SortedRun,
-  type SSTable,
-  sumOf,
-  versionOf,
-} from "../format/version.ts";
+import { allRuns, garbageOf, type SortedRun, sumOf } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
-import type { VersionSet } from "../version-set.ts";
-import { CompactionBudget, Throttle } from "./compaction-budget.ts";
+import { CompactionBudget } from "./compaction-budget.ts";
 import {
   applyCompaction,
   countL0Commits,
@@ -51,26 +37,13 @@ import {
   pickStep,
   type TableCompaction,
 } from "./compaction-picker.ts";
-import type { CompactionWorker } from "./compaction-worker.ts";
 import { GarbageLedger } from "./garbage-ledger.ts";
 import { headroomOf, withFilesFor } from "./headroom.ts";
-import {
-  bytesToCopy,
-  type MergeDependencies,
-  type MergeJob,
-  type MergeOutput,
-  mergeRuns,
-} from "./merge-runs.ts";
+import { MergeRunner, type MergeRunnerDependencies } from "./merge-runner.ts";
+import type { MergeOutput } from "./merge-runs.ts";
 
-export interface LsmCompactorDependencies extends Pick<MergeDependencies, "freeBytes"> {
-  readonly versions: VersionSet;
-  readonly disk: Disk;
-  readonly diskMonitor?: DiskMonitor | undefined;
-  readonly clock: Clock;
+export interface LsmCompactorDependencies extends MergeRunnerDependencies {
   readonly logger: Logger;
-  /** The compaction thread. Without it, compactions run on the calling thread in time slices. */
-  readonly worker: CompactionWorker | undefined;
-  readonly onDamage: (error: DatabaseDamagedError) => void;
 }
 
 const maxConcurrentCompactions = 2;
@@ -99,10 +72,9 @@ export class LsmCompactor {
   readonly #configured: Tuning;
   readonly #dependencies: LsmCompactorDependencies;
   readonly #budget = new CompactionBudget();
-  readonly #throttle: Throttle;
+  readonly #runner: MergeRunner;
   readonly #stop = new AbortController();
   readonly #busy = new Set<SortedRun>();
-  readonly #damaged = new WeakSet<SortedRun>();
   readonly #ledger: GarbageLedger;
   #freeBytes = Number.POSITIVE_INFINITY;
   /**
@@ -110,7 +82,6 @@ export class LsmCompactor {
    * fails.
    */
   readonly #compactions = new Set<Promise<void>>();
-  readonly #jobs = new Set<MergeJob>();
   #l0Compaction: Promise<void> | undefined;
   readonly #exclusiveWork = new SerialQueue();
   #isExclusive = false;
@@ -133,7 +104,7 @@ export class LsmCompactor {
     this.commitTuning = this.#tuning = this.#configured = tuning;
     this.#ledger = new GarbageLedger(dependencies.versions.current);
     this.#dependencies = dependencies;
-    this.#throttle = new Throttle(dependencies.clock);
+    this.#runner = new MergeRunner(dependencies);
   }
 
   get isRunning(): boolean {
@@ -154,11 +125,10 @@ export class LsmCompactor {
   }
 
   noteLatency(ms: number): void {
-    const { clock, worker } = this.#dependencies;
+    const { clock } = this.#dependencies;
     if (!this.#budget.recordLatency(ms, this.#busy.size > 0, clock.now())) return;
     const limit = this.#debt() > 1 ? Number.POSITIVE_INFINITY : this.#budget.bytesPerSecond;
-    this.#throttle.limit(limit);
-    worker?.limit(limit);
+    this.#runner.limit(limit);
   }
 
   /**
@@ -182,7 +152,7 @@ export class LsmCompactor {
 
   /** The size of the files that the compactions in progress have written so far. */
   get outputBytes(): number {
-    return [...this.#jobs].reduce((sum, { writtenBytes }) => sum + (writtenBytes?.[0] ?? 0), 0);
+    return this.#runner.outputBytes;
   }
 
   async afterCommit(): Promise<void> {
@@ -332,7 +302,7 @@ export class LsmCompactor {
     return {
       ...this.#ledger,
       version: this.#dependencies.versions.current,
-      busy: { has: (run) => this.#busy.has(run) || this.#damaged.has(run) },
+      busy: { has: (run) => this.#busy.has(run) || this.#runner.isDamaged(run) },
       isTight: this.#isTight,
       isDeleting: this.#isDeleting,
       isSpaceScarce: this.#isSpaceScarce,
@@ -391,7 +361,7 @@ export class LsmCompactor {
     for (const compaction of compactions) this.#ledger.onStarted(compaction);
     const done = this.#run(compactions, spareBytes, signal)
       .catch(async (error: unknown) => {
-        if (error instanceof DatabaseDamagedError) await this.#setAside(error, compactions);
+        if (error instanceof DatabaseDamagedError) await this.#runner.setAside(error, compactions);
         throw error;
       })
       .finally(() => {
@@ -423,8 +393,7 @@ export class LsmCompactor {
       const writtenBytes = new Float64Array(new SharedArrayBuffer(8));
       const tuning = this.#tuning;
       const job = { folder: versions.folder, number, inputs, spareBytes, tuning, writtenBytes };
-      this.#jobs.add(job);
-      outputs = await this.#merge(job, signal).finally(() => this.#jobs.delete(job));
+      outputs = await this.#runner.merge(job, signal);
       return (version) =>
         inputs.reduce(
           (next, compaction, at) => applyCompaction(next, compaction, outputs[at] as MergeOutput),
@@ -435,47 +404,6 @@ export class LsmCompactor {
       this.#ledger.onFinished(input, outputs[at] as MergeOutput, versions.current, this.#tuning);
     // The next step needs the space that this one has freed.
     await versions.removeUnused(this.#isTight);
-  }
-
-  async #merge(job: MergeJob, signal: AbortSignal): Promise<MergeOutput[]> {
-    const { worker, disk, diskMonitor, freeBytes } = this.#dependencies;
-    const isSmall = bytesToCopy(job) < 4 * this.#tuning.smallBytes;
-    if (worker && (isSmall ? worker.isRunning : worker.isAvailable)) return worker.run(job, signal);
-    await diskMonitor?.whenResponsive();
-    return mergeRuns(job, {
-      disk,
-      freeBytes,
-      throttle: async (bytes) => {
-        await this.#throttle.wait(bytes, signal);
-        await diskMonitor?.whenResponsive();
-      },
-    });
-  }
-
-  /**
-   * Keeps the run with the damage out of later compactions. An L0 compaction takes all L0 runs, so
-   * the table's inputs also leave L0, unmerged.
-   */
-  async #setAside(error: DatabaseDamagedError, inputs: readonly TableCompaction[]): Promise<void> {
-    const { versions, onDamage } = this.#dependencies;
-    onDamage(error);
-    const isInFile = ({ file }: SSTable) => file === basename(error.file);
-    const isHit = (one: SSTable): boolean => {
-      const end = one.rootOffset + one.rootBytes + filterBytesFor(one.rows);
-      return isInFile(one) && end - one.bytes <= error.offsetBytes && error.offsetBytes < end;
-    };
-    // A missing or shortened file fails the compaction of all its SSTables, whatever the offset.
-    const all = inputs.flatMap(({ runs }) => runs);
-    const damaged =
-      all.find(({ segments }) => segments.some(isHit)) ??
-      all.find(({ segments }) => segments.some(isInFile));
-    const runs = inputs.find((input) => input.runs.some((run) => run === damaged))?.runs ?? [];
-    const settled = new Map(runs.map((run) => [run, { ...run, isFresh: false }]));
-    if (damaged) this.#damaged.add(settled.get(damaged) as SortedRun);
-    await versions.change(
-      async () => (version) =>
-        versionOf((table) => version[table].map((run) => settled.get(run) ?? run)),
-    );
   }
 
   #onFailed(error: unknown): void {
