@@ -7,6 +7,8 @@ import { tooLargeRevisionText } from "../../../wire/watch-limits.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../../mvcc/watch/watcher.ts";
 import { encodeIdField } from "./response-fields.ts";
+import type { ResponseWriter } from "./response-writer.ts";
+import type { UnreadStream } from "./unread-responses.ts";
 import type { WatchId } from "./watch-request.ts";
 
 /** Bytes reserved for the header and the watch id in a response. */
@@ -15,22 +17,16 @@ const lostWhileSending = "a revision was compacted while its watch response was 
 
 /** The part of WatchStream that a subscription uses. */
 export interface SubscriptionStream {
+  readonly responses: Pick<
+    ResponseWriter<UnreadStream>,
+    "writeEvents" | "writeFragments" | "beginResponse" | "continueResponse"
+  >;
   readonly isFull: boolean;
   readonly responseLimit: ResponseLimit;
   canAccept(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean;
   holdBack(subscription: Subscription): false;
   reserve(subscription: Subscription | undefined): void;
   end(code: StatusCode, message: string): void;
-  writeEvents(
-    idField: Buffer,
-    run: EventRun,
-    start: number,
-    end: number,
-    isFragment: boolean,
-  ): void;
-  writeFragments(idField: Buffer, run: EventRun, from: number, to: number, hasMore: boolean): void;
-  beginResponse(idField: Buffer, eventBytes: number): void;
-  continueResponse(run: EventRun, start: number, end: number): void;
   abort(reason: string): void;
   onLost(subscription: Subscription, compactRevision: number, reason: string): void;
   onCaughtUp(): void;
@@ -79,8 +75,8 @@ export class Subscription implements WatchSink {
   deliver(run: EventRun, from: number, to: number, isLive: boolean): boolean {
     const stream = this.#stream;
     if (!stream.canAccept(this, run, from, isLive)) return stream.holdBack(this);
-    if (this.#fragment) stream.writeFragments(this.idField, run, from, to, false);
-    else stream.writeEvents(this.idField, run, run.startOf(from), run.startOf(to), false);
+    if (this.#fragment) stream.responses.writeFragments(this.idField, run, from, to, false);
+    else stream.responses.writeEvents(this.idField, run, run.startOf(from), run.startOf(to), false);
     this.isQuiet = false;
     this.lastEventRevision = run.revisions[to - 1] as number;
     return true;
@@ -100,13 +96,13 @@ export class Subscription implements WatchSink {
       this.#sending = fits ? "whole" : "fragments";
       this.#unsentBytes = totalBytes;
       stream.reserve(this);
-      if (fits) stream.beginResponse(this.idField, totalBytes);
+      if (fits) stream.responses.beginResponse(this.idField, totalBytes);
     }
     this.#unsentBytes -= run.sizeBytes;
     if (this.#sending === "fragments")
-      stream.writeFragments(this.idField, run, 0, run.count, !isLast);
+      stream.responses.writeFragments(this.idField, run, 0, run.count, !isLast);
     else if (isLast ? this.#unsentBytes === 0 : this.#unsentBytes > 0)
-      stream.continueResponse(run, 0, run.sizeBytes);
+      stream.responses.continueResponse(run, 0, run.sizeBytes);
     else stream.abort(lostWhileSending);
     this.isQuiet = false;
     if (isLast) this.#release();

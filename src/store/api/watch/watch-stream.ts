@@ -1,22 +1,19 @@
-// One Watch stream. It keeps its watchers by id, parses requests and encodes responses. Responses
-// are gathered and then sent in one write when the service flushes. While its output exceeds the
-// limit, the stream accepts no events and reads no requests, so its memory use is bounded whatever
-// the client does.
+// One Watch stream. It keeps its watchers by id, handles requests and decides which responses to send.
+// response-writer.ts encodes and gathers them. While its output exceeds the limit, the stream accepts
+// no events and reads no requests, so its memory use is bounded whatever the client does.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/server-types.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
-import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { Watcher } from "../../mvcc/watch/watcher.ts";
 import type { StreamCaller } from "../auth/callers.ts";
 import { watchRefusalText } from "../auth/watch-refusal.ts";
 import { ClientAccount } from "../limits/in-flight.ts";
 import type { TurnQuota } from "../limits/turn-quota.ts";
-import type { OutputPool } from "./output-pool.ts";
 import { canceledFields, createdFields, encodeFields, encodeIdField } from "./response-fields.ts";
+import { maxGatherBytes, ResponseWriter, type ResponseWriterHost } from "./response-writer.ts";
 import { type ResponseLimit, Subscription } from "./subscription.ts";
-import type { UnreadResponses } from "./unread-responses.ts";
 import {
   rangeEndOf,
   requestedRangeOf,
@@ -28,12 +25,6 @@ import { type SenderLimits, WatchSender } from "./watch-sender.ts";
 
 /** The watch id of responses that concern no watcher, or every watcher on the stream. */
 const noWatchId = -1;
-const framePrefixBytes = 5;
-/**
- * Gathered output of this size is sent immediately. Larger runs of events are sent from their own
- * buffer without a copy.
- */
-const maxGatherBytes = 64 * 1024;
 
 const emptyRange = "mvcc: watcher range is empty";
 const duplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
@@ -42,24 +33,19 @@ const request = new WatchRequestView();
 const empty = Buffer.alloc(0);
 
 /** The parts of `WatchService` that a stream uses. */
-interface WatchStreamHost extends SenderLimits {
-  readonly hub: WatchHub;
-  readonly outputs: OutputPool;
-  readonly unread: UnreadResponses;
-  readonly fragmentBytes: number;
+interface WatchStreamHost extends SenderLimits, ResponseWriterHost<WatchStream> {
   readonly requestQuota: TurnQuota;
   readonly isAuthEnabled: boolean;
   responseLimitOf(call: RawStreamCall): ResponseLimit;
   callerOf(call: RawStreamCall): StreamCaller;
   refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined;
-  headerField(revision: number): Buffer;
-  onOutput(stream: WatchStream): void;
   onClosed(stream: WatchStream): void;
   retryProgress(stream: WatchStream): void;
   scheduleProgress(stream: WatchStream): void;
 }
 
 export class WatchStream implements RawStreamHandler {
+  readonly responses: ResponseWriter<WatchStream>;
   readonly #sender: WatchSender;
   readonly #service: WatchStreamHost;
   readonly #call: RawStreamCall;
@@ -72,10 +58,6 @@ export class WatchStream implements RawStreamHandler {
   #reservedFor: Subscription | undefined;
   #nextId = 0;
   #isHalfClosed = false;
-  /** The gathered responses are in #gathered[0, #gatheredEnd). */
-  #gathered: Buffer | undefined;
-  #gatheredEnd = 0;
-  #gatheredMessages = 0;
   #isProgressRequested = false;
   #isRevisionDue = false;
   #closed = false;
@@ -85,6 +67,7 @@ export class WatchStream implements RawStreamHandler {
     this.#service = service;
     this.#call = call;
     this.#sender = new WatchSender(call, service, () => this.#onWritable());
+    this.responses = new ResponseWriter<WatchStream>(service, this, this.#sender);
     this.#account = call.account instanceof ClientAccount ? call.account : undefined;
   }
 
@@ -207,7 +190,7 @@ export class WatchStream implements RawStreamHandler {
     const lost = { canceled: true, compactRevision, cancelReason: reason };
     const fields = encodeFields(lost);
     // etcd sends revision 0 in this header.
-    this.#writeFields(this.#service.headerField(0), subscription.idField, fields);
+    this.responses.writeFields(this.#service.headerField(0), subscription.idField, fields);
     this.#endIfFinished();
   }
 
@@ -242,7 +225,11 @@ export class WatchStream implements RawStreamHandler {
     const revision = this.#service.hub.progressRevision(this.#watchers());
     if (revision !== undefined && !this.isFull) {
       this.#isProgressRequested = false;
-      this.#writeFields(this.#service.headerField(revision), encodeIdField(noWatchId), empty);
+      this.responses.writeFields(
+        this.#service.headerField(revision),
+        encodeIdField(noWatchId),
+        empty,
+      );
       return;
     }
     // Keep the request pending only if a watcher is behind, because `onCaughtUp` will then retry. A
@@ -274,73 +261,12 @@ export class WatchStream implements RawStreamHandler {
     // This delivers the pending events, so the watcher may no longer be quiet afterwards.
     const revision = this.#service.hub.progressRevision([subscription.watcher as Watcher]);
     if (revision === undefined || (mustBeQuiet && !subscription.isQuiet)) return;
-    this.#writeFields(this.#service.headerField(revision), subscription.idField, empty);
-  }
-
-  /** Gathers one response with the encoded events in run.buffer[start, end). */
-  writeEvents(
-    idField: Buffer,
-    run: EventRun,
-    start: number,
-    end: number,
-    isFragment: boolean,
-  ): void {
-    const header = this.#service.headerField(this.#service.hub.revision);
-    const size = header.length + idField.length + (isFragment ? 2 : 0) + end - start;
-    const sharedBytes = run.isLarge && end - start > maxGatherBytes ? end - start : 0;
-    let at = this.#begin(header, idField, size, sharedBytes);
-    const out = this.#gathered as Buffer;
-    if (isFragment) {
-      out[at++] = 0x38; // The tag of the `fragment` field.
-      out[at++] = 1;
-    }
-    if (sharedBytes === 0) return this.#finish(at + run.buffer.copy(out, at, start, end));
-    this.#finish(at);
-    this.continueResponse(run, start, end);
-  }
-
-  /** Starts a response whose events, `eventBytes` in total, follow through `continueResponse`. */
-  beginResponse(idField: Buffer, eventBytes: number): void {
-    const header = this.#service.headerField(this.#service.hub.revision);
-    this.#finish(
-      this.#begin(header, idField, header.length + idField.length + eventBytes, eventBytes),
-    );
-  }
-
-  /** Sends run.buffer[start, end), without a copy, as the next bytes of the last response. */
-  continueResponse(run: EventRun, start: number, end: number): void {
-    this.send();
-    this.#sender.writeLarge(run.buffer, start, end);
-    if (this.#sender.isCongested && !this.#closed) this.#service.unread.hold(this, run.buffer);
-  }
-
-  /**
-   * Splits the events into responses below the fragment size. The last one is marked as a fragment
-   * only if `hasMore` is true.
-   */
-  writeFragments(idField: Buffer, run: EventRun, from: number, to: number, hasMore: boolean): void {
-    const header = this.#service.headerField(this.#service.hub.revision);
-    const maxBytes = this.#service.fragmentBytes - header.length - idField.length - 2;
-    let first = from;
-    while (first < to) {
-      const start = run.startOf(first);
-      let next = first + 1;
-      while (next < to && run.startOf(next + 1) - start < maxBytes) next++;
-      this.writeEvents(idField, run, start, run.startOf(next), next < to || hasMore);
-      first = next;
-    }
+    this.responses.writeFields(this.#service.headerField(revision), subscription.idField, empty);
   }
 
   /** Writes the gathered responses to the call. */
   send(): void {
-    const gathered = this.#gathered;
-    if (gathered === undefined) return;
-    const pool = this.#service.outputs;
-    const bytes = pool.finish(gathered, this.#gatheredEnd);
-    const messages = this.#gatheredMessages;
-    this.#gathered = undefined;
-    this.#gatheredEnd = this.#gatheredMessages = 0;
-    if (!this.#closed) this.#sender.write(bytes.source, bytes.start, bytes.end, messages);
+    this.responses.send();
   }
 
   /**
@@ -390,7 +316,7 @@ export class WatchStream implements RawStreamHandler {
       noDelete: request.noDelete,
     };
     subscription.watcher = this.#service.hub.watch(spec, subscription);
-    this.#writeFields(this.#currentHeader(), subscription.idField, createdFields);
+    this.responses.writeFields(this.#currentHeader(), subscription.idField, createdFields);
     if (request.progressNotify) this.#service.scheduleProgress(this);
   }
 
@@ -409,7 +335,7 @@ export class WatchStream implements RawStreamHandler {
    */
   #refuse(reason: string): void {
     const fields = encodeFields({ created: true, canceled: true, cancelReason: reason });
-    this.#writeFields(this.#currentHeader(), encodeIdField(noWatchId), fields);
+    this.responses.writeFields(this.#currentHeader(), encodeIdField(noWatchId), fields);
   }
 
   #cancel(id: WatchId): void {
@@ -419,7 +345,7 @@ export class WatchStream implements RawStreamHandler {
     this.#heldBack.delete(subscription);
     this.#account?.removeWatchers(1);
     subscription.watcher?.cancel();
-    this.#writeFields(this.#currentHeader(), subscription.idField, canceledFields);
+    this.responses.writeFields(this.#currentHeader(), subscription.idField, canceledFields);
     if (this.#isProgressRequested) this.#service.retryProgress(this);
   }
 
@@ -435,63 +361,11 @@ export class WatchStream implements RawStreamHandler {
     for (const { watcher } of this.#subscriptions.values()) watcher?.cancel();
     this.#account?.removeWatchers(this.#subscriptions.size);
     this.#subscriptions.clear();
-    if (this.#gathered !== undefined) this.#service.outputs.release(this.#gathered);
-    this.#gathered = undefined;
+    this.responses.close();
     this.#service.onClosed(this);
   }
 
   #currentHeader(): Buffer {
     return this.#service.headerField(this.#service.hub.currentRevision);
-  }
-
-  /** Gathers a response without events. The encoded `fields` follow the watch id. */
-  #writeFields(header: Buffer, idField: Buffer, fields: Uint8Array): void {
-    if (this.#closed) return;
-    const at = this.#begin(header, idField, header.length + idField.length + fields.length);
-    (this.#gathered as Buffer).set(fields, at);
-    this.#finish(at + fields.length);
-  }
-
-  /**
-   * Starts a message of `size` bytes by writing its frame prefix, header and watch id. No space is
-   * reserved for `sharedBytes`, which are sent without a copy. Returns the offset at which to
-   * continue.
-   */
-  #begin(header: Buffer, idField: Buffer, size: number, sharedBytes = 0): number {
-    const out = this.#ensureCapacity(framePrefixBytes + size - sharedBytes);
-    let at = this.#gatheredEnd;
-    out[at] = 0;
-    out[at + 1] = size >>> 24;
-    out[at + 2] = size >>> 16;
-    out[at + 3] = size >>> 8;
-    out[at + 4] = size;
-    at += framePrefixBytes;
-    out.set(header, at);
-    at += header.length;
-    if (idField.length > 0) out.set(idField, at);
-    return at + idField.length;
-  }
-
-  #finish(end: number): void {
-    this.#gatheredEnd = end;
-    this.#gatheredMessages++;
-    if (end >= maxGatherBytes) this.send();
-  }
-
-  #ensureCapacity(sizeBytes: number): Buffer {
-    const pool = this.#service.outputs;
-    const gathered = this.#gathered;
-    if (gathered === undefined) {
-      this.#service.onOutput(this);
-      this.#gathered = pool.take(sizeBytes);
-      return this.#gathered;
-    }
-    const needed = this.#gatheredEnd + sizeBytes;
-    if (needed <= gathered.length) return gathered;
-    const grown = pool.take(Math.max(needed, gathered.length * 2));
-    gathered.copy(grown, 0, 0, this.#gatheredEnd);
-    pool.release(gathered);
-    this.#gathered = grown;
-    return grown;
   }
 }
