@@ -1,4 +1,4 @@
-// The states of a repairing member. repairing-member.ts describes them and their transitions.
+// The states of a repairing member. repair-loop.ts describes them and their transitions.
 
 import type { LogContents } from "../wal/create-log.ts";
 import type { WalCorruptError } from "../wal/errors.ts";

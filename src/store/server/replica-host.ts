@@ -14,7 +14,7 @@ import { CommandField } from "../member/apply/command-field.ts";
 import { untilExpired } from "../member/leases/lease-expirer.ts";
 import { PeriodicMaintenance } from "../member/maintenance/periodic-maintenance.ts";
 import type { MemberOptions, OpenedMember } from "../member/open-member.ts";
-import type { RepairingMemberHandler } from "../member/repairing-member.ts";
+import type { RepairingMemberHandler } from "../member/repair-loop.ts";
 import type { MemberReplica } from "../member/replica/member-replica.ts";
 import type { ClientListeners } from "./client-listeners.ts";
 import type { GatedServices } from "./gated-services.ts";

@@ -54,6 +54,7 @@ import type { Pauses } from "../metrics/pauses.ts";
 import type { AppliedPoll } from "./applied-poll.ts";
 import type { Applier } from "./applier.ts";
 import { ApplyFailpointQueue } from "./apply-failpoint-queue.ts";
+import { LogEviction, type LogRetention } from "./log-eviction.ts";
 import { ProposalFeed } from "./proposal-feed.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadRounds } from "./read-rounds.ts";
@@ -90,13 +91,6 @@ export interface RaftLoopHandler {
   onFailed(error: Error): void;
 }
 
-/** Limits on the applied entries that stay in memory for lagging followers. */
-export interface LogRetention {
-  readonly snapshotCatchupEntries: number;
-  readonly keptBytes: number;
-  readonly cachedLogBytes: number;
-}
-
 export interface RaftLoopDependencies {
   readonly raw: RawNode;
   readonly storage: LogStorage;
@@ -126,8 +120,6 @@ const maxRunMs = 10;
 const maxBatchDelayMs = 20;
 /** A follower with more committed entries than this left to apply delays its acknowledgements. */
 const maxUnappliedEntries = 200_000;
-/** Applied entries stay at least this long, so that a failover does not wait for a read of the WAL. */
-const evictionDelayMs = 500;
 
 export class RaftLoop {
   readonly #raw: RawNode;
@@ -144,6 +136,7 @@ export class RaftLoop {
   readonly #log: Log;
   readonly #writer: LogWriter;
   readonly #retention: LogRetention;
+  readonly #eviction: LogEviction;
   readonly #catchUps: CatchUps;
   #outgoing: Message[] = [];
   /**
@@ -151,7 +144,6 @@ export class RaftLoop {
    * ones.
    */
   #delayedAck: Message | undefined;
-  #nextEviction = { index: 0, atMs: 0 };
   #isQueued = false;
   #isStopped = false;
   readonly #applyFailpoint = new ApplyFailpointQueue();
@@ -180,6 +172,7 @@ export class RaftLoop {
     this.#handler = dependencies.handler;
     this.#log = dependencies.log;
     this.#retention = dependencies.retention;
+    this.#eviction = new LogEviction(dependencies.retention, dependencies);
     this.#catchUps = dependencies.catchUps;
     this.#catchUps.onRead = (id) => this.withCore((raw) => raw.sendAppends(id));
     this.#writer = new LogWriter(dependencies.log, dependencies.hardState, dependencies.clock, {
@@ -381,34 +374,9 @@ export class RaftLoop {
     this.#flush();
     this.#applier.add(message.entries, () => {
       this.#deliver(message.responses);
-      this.#compact();
+      this.#eviction.run(this.isSingleMember);
       this.#reads.release(this.#raw.applied);
     });
-  }
-
-  /**
-   * Drops applied entries from memory. A cluster member keeps the latest ones, so that a follower
-   * that lags briefly does not need a snapshot. Entries that no follower is known to lack are evicted
-   * early. `CatchUps` reads them from the WAL if they are needed after all, as after an election.
-   */
-  #compact(): void {
-    const { applied } = this.#raw;
-    const storage = this.#storage;
-    const stable = Math.min(applied, storage.lastIndex());
-    if (this.isSingleMember) {
-      storage.compact(stable);
-      return;
-    }
-    const { snapshotCatchupEntries, keptBytes, cachedLogBytes } = this.#retention;
-    const first = storage.firstIndex();
-    const held = stable - first + 1;
-    if (storage.entryBytes > keptBytes && held > 1) storage.compact(first + Math.floor(held / 2));
-    else if (held > 2 * snapshotCatchupEntries) storage.compact(stable - snapshotCatchupEntries);
-    else if (storage.entryBytes > cachedLogBytes && this.#clock.now() >= this.#nextEviction.atMs) {
-      const matches = this.#raw.status().progress.map(({ match }) => match);
-      storage.compact(Math.min(this.#nextEviction.index, ...matches), { evicts: true });
-      this.#nextEviction = { index: stable, atMs: this.#clock.now() + evictionDelayMs };
-    }
   }
 
   #onWritten(message: Message): void {

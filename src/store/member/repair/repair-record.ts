@@ -8,6 +8,7 @@ import { writeTextFile } from "../../../io/disk/text-file.ts";
 import { encodeChecked, readChecked } from "../disk/checked-file.ts";
 import { Membership } from "../membership/membership.ts";
 import type { MemberDependencies, MemberOptions } from "../replica/member-options.ts";
+import type { MemberReplica } from "../replica/member-replica.ts";
 
 interface RepairFacts {
   /** The encoded membership. It is absent until the member has had a peer. */
@@ -57,6 +58,23 @@ export class RepairRecord {
     return this.#writes.run(write).catch((error: unknown) => {
       logger?.named("repair").warn(`cannot write ${this.#path}`, { error });
     });
+  }
+
+  /** Records the ids and the membership of a running replica, unless the record has newer ones. */
+  noteMembers({ membership, isReady, memberId, clusterId }: MemberReplica): void {
+    // A member that replays its cluster's history passes through older memberships.
+    const isKnown = (id: bigint) => membership.get(id) || membership.isRemoved(id);
+    const isSame = this.facts.ids?.[0] === `${memberId}`;
+    if (isSame && !isReady && !this.membership.list().every(({ ID }) => isKnown(ID))) return;
+    const ids = [`${memberId}`, `${clusterId}`] as const;
+    // A joining member's database can list only its predecessor, and must not be taken for that one's.
+    if (membership.list().length === 1 && !membership.get(memberId)) void this.update({ ids });
+    // A member that has never had a peer needs no record.
+    if (membership.list().length > (this.facts.membership ? 0 : 1))
+      void this.update({
+        membership: String(membership.encode()),
+        ids,
+      });
   }
 
   countRepair(): Promise<void> {
