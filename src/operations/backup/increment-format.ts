@@ -34,7 +34,7 @@ export const maxBlockBytes = 64 * 1024 * 1024;
 
 export const BlockKind = { header: 1, rows: 2, leases: 3, end: 4 } as const;
 
-const rowKeyBytes = 17;
+export const rowKeyBytes = 17;
 const underscore = 0x5f;
 const tombstoneMark = 0x74;
 

@@ -4,13 +4,14 @@
 // at the hashed revision. A file can therefore reproduce the hash for its own compaction and for any
 // later one, so a compaction that runs during a backup does not prevent the comparison.
 
-import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import type { Client } from "../../client/client.ts";
 import type { KvHash } from "../../client/maintenance.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { MetaRow } from "../../store/member/snapshot/schema.ts";
+import { HistoryHasher, omissionRule } from "../../store/mvcc/hash/history-hasher.ts";
 import { BackupError, SourceError } from "./backup-errors.ts";
 import { forEachChange, readCompactRevision, readFullBackup, withDatabase } from "./full-backup.ts";
+import { rowKeyBytes } from "./increment-format.ts";
 import { type Answer, askMajority, type Question, type Source, type Verdict } from "./majority.ts";
 
 /** Limit on the memory for the keys that were overwritten or deleted since the file's compaction. */
@@ -67,6 +68,12 @@ function revisionOf({ hashRevision, header }: KvHash): number {
   return hashRevision || header.revision;
 }
 
+interface KeyChange {
+  readonly key: string;
+  readonly main: number;
+  readonly isTombstone: boolean;
+}
+
 /** Resolves to HashKV at the file's revision, on a member that has compacted up to `compacted`. */
 export function hashSnapshot(disk: Disk, path: string, compacted: number): Promise<number> {
   return withDatabase(disk, path, async (file) => {
@@ -84,15 +91,18 @@ export function hashSnapshot(disk: Disk, path: string, compacted: number): Promi
         replacedAt.set(key, at.main);
       });
     }
-    let hash = updateCrc32c(0, Buffer.from("key"));
+    const isReplaced = ({ key, main }: KeyChange) => main < (replacedAt.get(key) ?? 0);
+    const omits = omissionRule(compacted, isReplaced);
+    const hasher = new HistoryHasher();
     let isExact = compacted <= 0;
-    await forEachChange(file, 0, ({ key, at: { main, isTombstone }, row }) => {
-      const isLive = !isTombstone && main >= (replacedAt.get(key) ?? 0);
-      isExact ||= isLive && key !== "";
-      if (isLive || main > compacted) hash = updateCrc32c(hash, row);
+    await forEachChange(file, 0, ({ key, at: { main, sub, isTombstone }, row }) => {
+      const change = { key, main, isTombstone };
+      isExact ||= !isTombstone && !isReplaced(change) && key !== "";
+      const keyValueStart = rowKeyBytes + (isTombstone ? 1 : 0);
+      if (!omits(change)) hasher.add(main, sub, isTombstone, row, keyValueStart, row.length);
     });
     // Without a live key, etcd also hashes whatever its compaction has yet to remove.
     if (!isExact) throw new BackupError("a compacted store without keys has no stable hash");
-    return hash >>> 0;
+    return hasher.finish();
   });
 }

@@ -20,7 +20,7 @@ import type { Backend } from "../storage/backend.ts";
 import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
-import { HistoryHasher } from "./hash/history-hash.ts";
+import { HistoryHasher } from "./hash/history-hasher.ts";
 import { copyInto } from "./state/reader.ts";
 import { Store } from "./store.ts";
 import type { StoreOptions } from "./store-options.ts";

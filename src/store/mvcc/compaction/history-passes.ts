@@ -8,7 +8,7 @@
 
 import { copyRange } from "../../../base/bytes.ts";
 import type { Backend } from "../../storage/backend.ts";
-import { HistoryHasher } from "../hash/history-hash.ts";
+import { HistoryHasher } from "../hash/history-hasher.ts";
 import { prefetchedValues } from "../state/prefetcher.ts";
 import type { StoreState } from "../state/store-state.ts";
 import { concatDigests, type Digest, type DigestPage } from "../tables/chunk-digests.ts";

@@ -13,12 +13,12 @@ import type { WriteBatch } from "../../storage/backend.ts";
 import {
   addChanges,
   addDigests,
-  HistoryHasher,
   hashHistory,
   isAnyLive,
   type KeyValueHash,
   startOfHistory,
 } from "../hash/history-hash.ts";
+import { HistoryHasher } from "../hash/history-hasher.ts";
 import { type PastChange, walkHistory } from "../state/history.ts";
 import type { StoreState } from "../state/store-state.ts";
 import { hasDigestsAt } from "../tables/chunk-digests.ts";

@@ -1,21 +1,18 @@
-// Computes HashKV, the CRC-32C that members compare to detect divergence. It covers the string
-// "key" and then every retained revision with its encoded KeyValue. The input matches etcd's byte
-// for byte, including the revisions that etcd omits after a compaction.
+// Computes HashKV of a store's history in steps. history-hasher.ts defines the hash. This file finds
+// the changes that it covers, and uses the stored digests of compacted history where it may.
 
 import { runSteps, StepCounter, type Steps } from "../../../base/async/steps.ts";
-import { copyRange, writeUint64 } from "../../../base/bytes.ts";
-import { concatCrc32c, updateCrc32c } from "../../../base/encoding/crc32c.ts";
 import { type ChangeVisitor, type PastChange, walkHistory } from "../state/history.ts";
 import type { Page } from "../state/reader.ts";
 import type { StoreState } from "../state/store-state.ts";
-import { type Digest, DigestPage, hasDigestsAt, readSummaries } from "../tables/chunk-digests.ts";
+import { DigestPage, hasDigestsAt, readSummaries } from "../tables/chunk-digests.ts";
 import { byRevision, GarbageList } from "../tables/garbage-list.ts";
-import type { ChunkReader } from "../tables/history-chunk.ts";
 import { walkChunks } from "../tables/history-table.ts";
 import type { KeySpan } from "../tables/key-span.ts";
 import { readMetadata } from "../tables/meta-table.ts";
 import { type Revision, revisionKey } from "../tables/row-codec.ts";
 import { versionAt } from "../tables/versions-table.ts";
+import { HistoryHasher, omissionRule } from "./history-hasher.ts";
 
 export interface KeyValueHash {
   readonly hash: number;
@@ -30,75 +27,6 @@ export interface KeyValueHash {
 }
 
 export type HashFailure = { readonly error: "compacted" | "future" };
-
-const stagingBytes = 64 * 1024;
-const underscore = 0x5f;
-const tombstoneMark = 0x74;
-const crcOfName = updateCrc32c(0, Buffer.from("key"));
-
-export class HistoryHasher {
-  readonly #staging = Buffer.allocUnsafe(stagingBytes);
-  #used = 0;
-  #crc = 0;
-  #bytes = 0;
-
-  /**
-   * Adds one change as etcd stores it: main, "_", sub, "t" for a tombstone, and then the KeyValue
-   * at source[start, end).
-   */
-  add(
-    main: number,
-    sub: number,
-    isTombstone: boolean,
-    source: Buffer,
-    start: number,
-    end: number,
-  ): void {
-    const length = end - start;
-    if (this.#used + 18 + length > stagingBytes) this.#drain();
-    const staging = this.#staging;
-    let at = writeUint64(staging, this.#used, main);
-    staging[at++] = underscore;
-    at = writeUint64(staging, at, sub);
-    if (isTombstone) staging[at++] = tombstoneMark;
-    this.#bytes += at - this.#used + length;
-    this.#used = at;
-    if (at + length > stagingBytes) {
-      this.#drain();
-      this.#crc = updateCrc32c(this.#crc, source, start, end);
-      return;
-    }
-    this.#used = copyRange(source, start, end, staging, at);
-  }
-
-  addCurrent({ main, sub, isTombstone, source, keyValueStart, keyValueEnd }: ChunkReader): void {
-    this.add(main, sub, isTombstone, source as Buffer, keyValueStart, keyValueEnd);
-  }
-
-  addDigest({ crc, bytes }: Digest): void {
-    this.#drain();
-    this.#crc = concatCrc32c(this.#crc, crc, bytes);
-    this.#bytes += bytes;
-  }
-
-  /** Returns the digest of the changes added so far, and starts again. */
-  take(): Digest {
-    this.#drain();
-    const digest = { crc: this.#crc, bytes: this.#bytes };
-    this.#crc = this.#bytes = 0;
-    return digest;
-  }
-
-  finish(): number {
-    const { crc, bytes } = this.take();
-    return concatCrc32c(crcOfName, crc, bytes);
-  }
-
-  #drain(): void {
-    this.#crc = updateCrc32c(this.#crc, this.#staging, 0, this.#used);
-    this.#used = 0;
-  }
-}
 
 /** Limits on one step of hashing, which keep it to about a millisecond. */
 const changesPerStep = 1024;
@@ -132,9 +60,7 @@ export function* hashHistory(
     if (replaced && replaced.main <= compactRevision) dead.add(replaced);
     if (change.isTombstone && change.main <= compactRevision) dead.add(versionAt(change, true));
   });
-  const isDead = membershipIn(dead);
-  const omits = (change: PastChange) =>
-    change.main <= compactRevision && (change.isTombstone || isDead(change));
+  const omits = omissionRule<PastChange>(compactRevision, membershipIn(dead));
   const hasher = new HistoryHasher();
   const rest = usesDigests
     ? yield* addDigests(hasher, state, revision, dead, omits)
