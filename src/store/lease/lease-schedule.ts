@@ -1,8 +1,8 @@
 // The primary's schedule of lease expiries and checkpoints. It is not replicated. A member builds it
 // from the deadlines when it becomes the primary, and discards it when it is demoted.
 //
-// A renewal or a revoke does not touch the heaps. An entry is checked against its lease when it comes
-// up, and is then dropped or pushed again.
+// A renewal or a revoke leaves the lease's entries in the heaps. An entry is checked against its lease
+// when it is due, and is then dropped or pushed again.
 
 import type { Lease } from "./lease.ts";
 import { LeaseHeap } from "./lease-heap.ts";

@@ -1,74 +1,26 @@
-// Tests what is specific to the LSM tree: compaction, checksums, archives and the compaction
-// thread.
+// Tests what is specific to the LSM tree: compaction, the compaction thread, caches and the sizes of
+// writes.
 
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { isShort } from "../../../../test/support/length.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import { Status } from "../../../base/status.ts";
 import { installation } from "../../../io/installation.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { TimeSlicer } from "../../../io/time/time-slicer.ts";
-import { type Backend, WriteBatch } from "../backend.ts";
+import { WriteBatch } from "../backend.ts";
+import { countRows, inMemory, key, onDisk, write } from "../testing/numbered-rows.ts";
 import { tinyTuning } from "../testing/tiny-tuning.ts";
-import { CompactionBudget } from "./compaction/compaction-budget.ts";
 import { CompactionWorker } from "./compaction/compaction-worker.ts";
 import { FileWriter } from "./format/file-writer.ts";
 import { type SSTable, sumOf } from "./format/version.ts";
 import { LsmDatabaseFiles } from "./lsm-database-files.ts";
 import { BlockCache } from "./read/block-cache.ts";
 import { SSTableFile } from "./read/sstable-file.ts";
-import { defaultTuning, type Tuning } from "./tuning.ts";
-
-const key = (number: number) => Buffer.from(String(number).padStart(8, "0"));
-
-/** Puts rows with values of size `bytes`, or deletes them if `bytes` is undefined. */
-function write(
-  backend: Backend,
-  from: number,
-  to: number,
-  bytes?: number,
-  table: "history" | "meta" = "history",
-) {
-  const batch = new WriteBatch();
-  for (let at = from; at < to; at++) {
-    if (bytes === undefined) batch.delete(table, key(at));
-    else batch.put(table, key(at), Buffer.alloc(bytes, at));
-  }
-  return backend.commit(batch);
-}
-
-/** Counts the intact rows with both a scan and point lookups, which together read every block. */
-function countRows(backend: Backend): number {
-  let count = 0;
-  backend.scan("history", {}, (name, value) => {
-    if (value[0] === Number(name) % 256 && backend.get("history", name)?.equals(value)) count++;
-    return true;
-  });
-  return count;
-}
-
-async function inMemory(tuning: Partial<Tuning> = {}) {
-  const disk = new MemoryDisk(1);
-  const databases = new LsmDatabaseFiles(tuning, { disk });
-  const backend = await databases.open("/m/db");
-  onTestFinished(() => backend.close());
-  return { disk, databases, backend };
-}
-
-async function onDisk() {
-  const folder = await mkdtemp(join(tmpdir(), "lsm-"));
-  const backend = await new LsmDatabaseFiles().open(join(folder, "db"));
-  onTestFinished(async () => {
-    vi.restoreAllMocks();
-    await backend.close();
-    await rm(folder, { recursive: true });
-  });
-  return backend;
-}
+import { defaultTuning } from "./tuning.ts";
 
 test("deleted rows stop counting as in use immediately, and the compaction thread reclaims their space", async () => {
   const run = vi.spyOn(CompactionWorker.prototype, "run");
@@ -154,66 +106,6 @@ test("compacts on the main thread if the compaction thread cannot start", async 
   await expect.poll(() => backend.size().totalBytes).toBeLessThan(100_000);
 });
 
-test("reports the file and offset of corruption found by the thread, and writes nothing afterwards", async () => {
-  const backend = await onDisk();
-  backend.onDamage = vi.fn();
-  await write(backend, 0, 1000, 2048);
-  await write(backend, 500, 501);
-  const file = join(backend.versions.folder, "1-0");
-  await writeFile(file, (await readFile(file)).fill(1, 100, 101));
-  await expect(backend.defragment()).rejects.toThrow(`${file} is damaged at byte 0`);
-  await expect(write(backend, 0, 1, 1)).rejects.toMatchObject({ code: Status.DATA_LOSS });
-  expect(backend.onDamage).toHaveBeenCalled();
-});
-
-test("detects a flipped bit in any byte and reports the file and offset", async () => {
-  const { disk, databases, backend } = await inMemory(tinyTuning);
-  await write(backend, 0, 40, 10);
-  await backend.close();
-  const readAll = async () => {
-    const opened = await databases.open("/m/db");
-    const reported: Error[] = [];
-    opened.onDamage = (error) => reported.push(error);
-    // Damage in an index or a filter is reported too, but costs no rows.
-    await expect(Promise.resolve(countRows(opened))).resolves.toBe(40);
-    if (reported[0]) throw reported[0];
-    return 40;
-  };
-  for (const file of ["/m/db", "/m/tables/1/1-0"]) {
-    const bytes = disk.bytesOf(file);
-    for (const [at, byte] of bytes.entries()) {
-      if (isShort && at % 7 !== 0) continue;
-      bytes[at] = byte ^ (1 << (at % 8));
-      const error = await readAll().catch((thrown) => thrown);
-      expect([error.code, error.file], `byte ${at}`).toEqual([Status.DATA_LOSS, file]);
-      bytes[at] = byte;
-      if (file === "/m/db") continue;
-      // The reported offset is that of the block containing this byte.
-      expect(Math.floor((at - error.offsetBytes) / bytes.readUInt32BE(error.offsetBytes))).toBe(0);
-    }
-  }
-  expect(await readAll()).toBe(40);
-  disk.replace("/m/tables/1/1-0", Buffer.alloc(9));
-  await expect(readAll()).rejects.toThrow("1-0 is damaged at byte 9");
-  await disk.remove("/m/tables/1/1-0");
-  await expect(readAll()).rejects.toThrow("the file is missing");
-});
-
-test("reads all rows past a damaged index block of any level", async () => {
-  const { disk, databases, backend } = await inMemory({ ...tinyTuning, blockBytes: 64 });
-  await write(backend, 0, 40, 80);
-  expect(backend.versions.current.history[0]?.segments[0]?.height).toBeGreaterThan(2);
-  await backend.close();
-  const bytes = disk.bytesOf("/m/tables/1/1-0");
-  for (let at = 0; at < bytes.length; at += bytes.readUInt32BE(at)) {
-    const length = bytes.readUInt32BE(at);
-    if (length > 80) continue;
-    bytes.writeUInt32BE(0, at);
-    expect(countRows(await databases.open("/m/db"))).toBe(40);
-    bytes.writeUInt32BE(length, at);
-  }
-});
-
 test.each(["ENOSPC", "EDQUOT"])(
   "reports %s as a full disk, and can still open and read the database",
   async (code) => {
@@ -294,31 +186,6 @@ test("compacts away tombstones that scans skip repeatedly", async () => {
   await expect.poll(tombstones).toBe(0);
 });
 
-test("an archive restores the same database, and a corrupt one is rejected without leaving files", async () => {
-  const { disk, databases, backend } = await inMemory(tinyTuning);
-  for (let at = 0; at < 200; at += 20) await write(backend, at, at + 20, 10);
-  await write(backend, 200, 201, 3_000_000);
-  const snapshot = backend.snapshot();
-  await write(backend, 0, 201);
-  await backend.defragment();
-  expect(await snapshot.writeArchive?.("/archive")).toBe(disk.bytesOf("/archive").length);
-  snapshot.close();
-  const sound = disk.bytesOf("/archive");
-  const flipped = Buffer.from(sound).fill(0, 1_000_000, 1_000_001);
-  for (const bytes of [flipped, sound.subarray(0, -512), sound.subarray(0, 17)]) {
-    disk.replace("/bad", bytes);
-    const copy = await databases.open("/other/db");
-    await expect(copy.readArchive("/bad")).rejects.toThrow("/bad is damaged at byte");
-    await copy.close();
-    expect(await disk.list("/other/tables")).toEqual([]);
-  }
-  const copy = await databases.open("/other/db");
-  await copy.readArchive("/archive");
-  for (let at = 201; at < 230; at++) await write(copy, at, at + 1, 10);
-  await copy.close();
-  expect(countRows(await databases.open("/other/db"))).toBe(230);
-});
-
 test("a database replaced by a rename stays readable and does not overwrite the new manifest", async () => {
   const { disk, databases, backend } = await inMemory();
   await write(backend, 0, 5, 10);
@@ -331,23 +198,6 @@ test("a database replaced by a rename stays readable and does not overwrite the 
   await Promise.all([next.close(), backend.close()]);
   expect(await disk.list("/m/tables")).toEqual(["2"]);
   expect(countRows(await databases.open("/m/db"))).toBe(9);
-});
-
-test("the compaction budget shrinks to its minimum while WAL writes are slow, and then recovers", () => {
-  const budget = new CompactionBudget();
-  const whole = budget.bytesPerSecond;
-  let nowMs = 0;
-  const after = (ms: number, isCompacting: boolean) => {
-    for (let write = 0; write < 500; write++, nowMs += 10)
-      budget.recordLatency(ms, isCompacting, nowMs);
-    return budget.bytesPerSecond / whole;
-  };
-  expect([after(5, false), after(8, true), after(20, true), after(6, true)]).toEqual([
-    1,
-    1,
-    1 / 32,
-    1,
-  ]);
 });
 
 test("a large history SSTable is moved without rewriting, however much its commit wrote to other tables", async () => {

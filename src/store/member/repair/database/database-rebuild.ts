@@ -20,7 +20,7 @@ import { writeUint64 } from "../../../../base/bytes.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import type { TimeSlicer } from "../../../../io/time/time-slicer.ts";
 import { LeaseKeyRows } from "../../../lease/lease-key-rows.ts";
-import { HistoryHasher } from "../../../mvcc/hash/history-hash.ts";
+import { HistoryHasher } from "../../../mvcc/hash/history-hasher.ts";
 import { tombstoneMark } from "../../../mvcc/import-export/history-export.ts";
 import {
   changesOf,
