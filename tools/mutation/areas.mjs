@@ -13,8 +13,7 @@ const authTests = [
 
 const repairTests = [
   "src/store/member/damage/",
-  "src/store/member/repair/",
-  "src/store/member/repairing-member",
+  "src/store/member/repair",
   "src/store/server/replica-host",
   "sim/repair/",
 ];
@@ -39,9 +38,11 @@ export const areas = {
     "src/store/member/leases/",
     "src/store/member/replica/member-replica",
   ],
+  "src/store/member/log/": ["src/store/member/loop/", ...repairTests],
   "src/store/member/damage/": repairTests,
   "src/store/member/state-transfer/": repairTests,
-  "src/store/member/repair/": repairTests,
+  // Without a slash, this also matches repair-loop.ts and repairing-member.ts.
+  "src/store/member/repair": repairTests,
   "src/operations/salvage/": ["src/cli/backup/snapshot-salvage"],
 };
 
