@@ -60,14 +60,10 @@ async function run(program: Program, argv: string[], start: StartServer, io = ne
   return { end, io };
 }
 
-async function until(condition: () => boolean): Promise<void> {
-  await expect.poll(condition).toBe(true);
-}
-
 test("prints a banner with addresses and example commands, and stops on Ctrl-C", async () => {
   const { start, state } = starter();
   const { end, io } = await run("portal", [], start);
-  await until(() => io.out.includes("ready to serve client requests"));
+  await expect.poll(() => io.out).toContain("ready to serve client requests");
   expect(io.out).toContain("http://127.0.0.1:4000");
   expect(io.out).toContain("./portal-data");
   expect(io.out).toContain("bin/portal put greeting hello --endpoints http://127.0.0.1:4000");
@@ -82,7 +78,7 @@ test("prints a banner with addresses and example commands, and stops on Ctrl-C",
 test("as etcd, logs JSON lines and exits by the signal that it received", async () => {
   const { start } = starter();
   const { end, io } = await run("etcd", ["--name", "m1"], start);
-  await until(() => io.err.includes("serving client traffic"));
+  await expect.poll(() => io.err).toContain("serving client traffic");
   const lines = io.logLines();
   expect(lines.map((line) => line.msg)).toEqual([
     "Running: ",
@@ -160,7 +156,7 @@ test("writes the log to the files in --log-outputs", async () => {
     const { start } = starter();
     const argv = [`--log-outputs=${file}`, "--log-level=info"];
     const { end, io } = await run("portal", argv, start);
-    await until(() => io.listeners.has("SIGTERM"));
+    await expect.poll(() => io.listeners.has("SIGTERM")).toBe(true);
     io.listeners.get("SIGTERM")?.();
     expect(await end).toEqual({ exitCode: 0 });
     await io.logOutputs.flush();

@@ -17,7 +17,7 @@ test("a timeout fires once with its arguments, unless it is cleared", async () =
 test("an interval repeats until its callback clears it", async () => {
   let calls = 0;
   const timer = timers.setInterval(() => ++calls === 3 && timers.clearInterval(timer), 1);
-  while (calls < 3) await sleep(1);
+  await expect.poll(() => calls).toBe(3);
   await sleep(5);
   expect(calls).toBe(3);
 });

@@ -6,7 +6,7 @@ import { delay } from "../../io/time/delay.ts";
 import { requestDatabase } from "./database-transfer.ts";
 import { identityHeaders, paths } from "./peer-protocol.ts";
 import { requestPeer } from "./peer-request.ts";
-import { startMember, testClusterId, until } from "./testing/test-member.ts";
+import { startMember, testClusterId } from "./testing/test-member.ts";
 import type { DatabaseRequest, TransportHandler } from "./types.ts";
 
 const request = {
@@ -100,7 +100,7 @@ test("releases the database when the receiver leaves", async () => {
   await download();
   expect(calls[0]?.signal.aborted).toBe(false);
   abort.abort();
-  await until(() => calls[0]?.signal.aborted === true);
+  await expect.poll(() => calls[0]?.signal.aborted).toBe(true);
 });
 
 test("refuses another cluster, a GET, a web page and a malformed request", async () => {

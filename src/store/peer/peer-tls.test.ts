@@ -11,7 +11,7 @@ import { MessageType } from "../raft/message.ts";
 import { PeerListener, type PeerListenTls } from "./peer-listener.ts";
 import { aMessage } from "./testing/any-message.ts";
 import { makeCertificate, type Pair } from "./testing/certificates.ts";
-import { isConnected, startMember, type TestMember, until } from "./testing/test-member.ts";
+import { isConnected, startMember, type TestMember } from "./testing/test-member.ts";
 
 ignoreStalls();
 
@@ -60,9 +60,9 @@ test("members with certificates from the same CA exchange messages", async () =>
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   const two = await start(2n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   introduce(one, two);
-  await until(() => isConnected(one) && isConnected(two));
+  await expect.poll(() => isConnected(one) && isConnected(two)).toBe(true);
   one.transport.send([aMessage({ type: MessageType.heartbeat, from: 1n, to: 2n, commit: 6 })]);
-  await until(() => two.handler.messages.length === 1);
+  await expect.poll(() => two.handler.messages).toHaveLength(1);
 });
 
 test("streams carry messages when the peer URLs have host names", async () => {
@@ -72,9 +72,9 @@ test("streams carry messages when the peer URLs have host names", async () => {
   // Only the lowercase name is dialed without a look-up.
   one.transport.addPeer(two.id, [two.url.replace("127.0.0.1", "LOCALHOST")]);
   two.transport.addPeer(one.id, [one.url.replace("127.0.0.1", "LOCALHOST")]);
-  await until(() => isConnected(one) && isConnected(two));
+  await expect.poll(() => isConnected(one) && isConnected(two)).toBe(true);
   one.transport.send([aMessage({ type: MessageType.heartbeat, from: 1n, to: 2n, commit: 6 })]);
-  await until(() => two.handler.messages.length === 1);
+  await expect.poll(() => two.handler.messages).toHaveLength(1);
 });
 
 test("rejects peers with no certificate, an untrusted certificate or no TLS", async () => {
@@ -88,7 +88,9 @@ test("rejects peers with no certificate, an untrusted certificate or no TLS", as
     one.transport.addPeer(other.id, [other.url]);
     other.transport.send([aMessage({ type: MessageType.heartbeat, from: other.id, to: 1n })]);
   }
-  await until(() => [bare, stranger, plain].every(({ handler }) => handler.unreachable.length > 0));
+  await expect
+    .poll(() => [bare, stranger, plain].every(({ handler }) => handler.unreachable.length > 0))
+    .toBe(true);
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(one.handler.messages).toEqual([]);
   for (const other of [bare, stranger, plain]) {
@@ -100,7 +102,7 @@ test("does not connect to a peer whose server certificate is untrusted", async (
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   const two = await start(2n, listenTls(foreign, [ours]), dialTls(ours, [ours]));
   introduce(one, two);
-  await until(() => two.transport.streamsWith(1n) >= 2);
+  await expect.poll(() => two.transport.streamsWith(1n)).toBeGreaterThanOrEqual(2);
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(one.transport.streamsWith(2n)).toBe(2); // Only the streams that the peer opened.
 });
@@ -114,7 +116,7 @@ test("rejects a peer that fails the certificate check", async () => {
   const one = await start(1n, { ...listenTls(ours, [ours]), refuses }, dialTls(ours, [ours]));
   const two = await start(2n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   introduce(one, two);
-  await until(() => seen.length > 0 && isReading(one));
+  await expect.poll(() => seen.length > 0 && isReading(one)).toBe(true);
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(two.transport.streamsWith(1n)).toBe(2);
   expect(seen.slice(0, 2)).toEqual(["IP Address:127.0.0.1", "127.0.0.1"]);
@@ -128,7 +130,7 @@ test("replacing certificates at runtime keeps existing connections open", async 
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   const two = await start(2n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   introduce(one, two);
-  await until(() => isConnected(one) && isConnected(two));
+  await expect.poll(() => isConnected(one) && isConnected(two)).toBe(true);
   const since = one.transport.health()[0]?.activeSinceMs;
   for (const member of [one, two]) {
     member.listener.setTls(listenTls(renewed, [renewed]));
@@ -136,7 +138,8 @@ test("replacing certificates at runtime keeps existing connections open", async 
   }
   const three = await start(3n, listenTls(renewed, [renewed]), dialTls(renewed, [renewed]));
   introduce(one, three);
-  await until(() => one.transport.streamsWith(3n) === 4 && three.transport.streamsWith(1n) === 4);
+  await expect.poll(() => one.transport.streamsWith(3n)).toBe(4);
+  await expect.poll(() => three.transport.streamsWith(1n)).toBe(4);
   expect(one.transport.streamsWith(2n)).toBe(4);
   expect(one.transport.health()[0]?.activeSinceMs).toBe(since);
 });

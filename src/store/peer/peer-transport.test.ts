@@ -9,13 +9,7 @@ import { type Message, MessageType } from "../raft/message.ts";
 import type { PeerLimits } from "./peer-context.ts";
 import { createStreamEncoder } from "./stream/stream-encoder.ts";
 import { aMessage, plain } from "./testing/any-message.ts";
-import {
-  isConnected,
-  startMember,
-  startMembers,
-  type TestMember,
-  until,
-} from "./testing/test-member.ts";
+import { isConnected, startMember, startMembers, type TestMember } from "./testing/test-member.ts";
 
 ignoreStalls();
 
@@ -73,7 +67,8 @@ test("streams deliver messages in order in both directions", async () => {
   const appends = Array.from({ length: 50 }, (_, i) => append(1n, 2n, i, Buffer.alloc(i, i)));
   one.transport.send([...beats, ...appends]);
   two.transport.send([aMessage({ type: MessageType.voteResp, from: 2n, to: 1n, term: 9 })]);
-  await until(() => two.handler.messages.length === 100 && one.handler.messages.length === 1);
+  await expect.poll(() => two.handler.messages).toHaveLength(100);
+  await expect.poll(() => one.handler.messages).toHaveLength(1);
   const got = (type: number) => two.handler.messages.filter((one) => one.type === type).map(plain);
   expect(got(MessageType.heartbeat)).toEqual(beats.map(plain));
   expect(got(MessageType.app)).toEqual(appends.map(plain));
@@ -96,7 +91,7 @@ test("measures round-trip time and clock drift", async () => {
   const [one] = (await start(2, { limits: { ...fastLimits, probeIntervalMs: 40 } })) as [
     TestMember,
   ];
-  await until(() => healthOf(one, 2n)?.roundTripMs !== undefined);
+  await expect.poll(() => healthOf(one, 2n)?.roundTripMs).toBeDefined();
   expect(healthOf(one, 2n)?.roundTripMs).toBeLessThan(1000);
   expect(Math.abs(healthOf(one, 2n)?.clockDriftMs ?? 9999)).toBeLessThan(1000);
   expect(one.transport.metrics.of(2n).roundTripSeconds.count).toBeGreaterThan(0);
@@ -115,14 +110,14 @@ test("gives a new peer time to start before it warns of failed probes", async ()
   const url = await fakePeer((_, response) => response.writeHead(503).end());
   const addedMs = systemClock.now();
   one.transport.addPeer(2n, [url]);
-  await until(() => levels.includes("warn"));
+  await expect.poll(() => levels).toContain("warn");
   expect(systemClock.now() - addedMs).toBeGreaterThan(400);
 });
 
 test("warns of an unknown peer only if it keeps connecting", async () => {
   const [one, levels] = await startLogging("failed to find remote peer");
   (await startOne(2n, { limits: fastLimits })).transport.addPeer(1n, [one.url]);
-  await until(() => levels.includes("warn"));
+  await expect.poll(() => levels).toContain("warn");
   expect(levels[0]).toBe("info");
 });
 
@@ -139,7 +134,7 @@ test("posts messages while no stream is connected", async () => {
   const one = await startOne(1n, { limits: fastLimits });
   one.transport.addPeer(2n, [url]);
   one.transport.send([heartbeat(1n, 2n), append(1n, 2n, 0, Buffer.alloc(1 << 20))]);
-  await until(() => bodies.length === 2);
+  await expect.poll(() => bodies).toHaveLength(2);
   expect(Math.max(...bodies)).toBeGreaterThan(1 << 20);
   expect(one.handler.unreachable).toEqual([]);
 });
@@ -158,9 +153,11 @@ test("limits POSTs to 4 in flight and 64 queued, and reports dropped messages", 
   const one = await startOne(1n, { limits: fastLimits });
   one.transport.addPeer(2n, [url]);
   one.transport.send(Array.from({ length: 100 }, (_, i) => heartbeat(1n, 2n, i)));
-  await until(() => one.handler.unreachable.length > 0);
+  await expect.poll(() => one.handler.unreachable.length).toBeGreaterThan(0);
   expect(one.transport.metrics.of(2n).sendFailures.value).toBe(100 - 68);
-  await until(() => one.transport.metrics.of(2n).sentBytes.value > 0 && open === 0);
+  await expect
+    .poll(() => one.transport.metrics.of(2n).sentBytes.value > 0 && open === 0)
+    .toBe(true);
   expect(maxOpen).toBe(4);
 });
 
@@ -200,12 +197,12 @@ test("drops messages to a peer that stops reading and disconnects it without del
     ].join("\r\n"),
   );
   slow.pause();
-  await until(() => one.transport.streamsWith(9n) === 1);
+  await expect.poll(() => one.transport.streamsWith(9n)).toBe(1);
   for (let i = 0; i < 40; i++) one.transport.send([append(1n, 9n, i, Buffer.alloc(1 << 20))]);
   one.transport.send([heartbeat(1n, 2n)]);
-  await until(() => two.handler.messages.length === 1);
-  await until(() => one.handler.unreachable.includes(9n));
-  await until(() => one.transport.streamsWith(9n) === 0);
+  await expect.poll(() => two.handler.messages).toHaveLength(1);
+  await expect.poll(() => one.handler.unreachable).toContain(9n);
+  await expect.poll(() => one.transport.streamsWith(9n)).toBe(0);
   expect(one.transport.metrics.of(9n).sendFailures.value).toBeGreaterThan(10);
   expect(isConnected(two)).toBe(true);
 });
@@ -230,11 +227,11 @@ test("keeps a slow stream open while the peer keeps sending", async () => {
   const slow = await startOne(3n, { limits: fastLimits });
   slow.transport.addPeer(1n, [`http://127.0.0.1:${(relay.address() as net.AddressInfo).port}`]);
   one.transport.addPeer(3n, [slow.url]);
-  await until(() => one.transport.streamsWith(3n) === 4);
+  await expect.poll(() => one.transport.streamsWith(3n)).toBe(4);
   const answers = setInterval(() => slow.transport.send([heartbeat(3n, 1n)]), 10);
   closers.push(() => clearInterval(answers));
   for (let i = 0; i < 24; i++) one.transport.send([append(1n, 3n, i, Buffer.alloc(1 << 20))]);
-  await until(() => slow.handler.messages.length >= 3);
+  await expect.poll(() => slow.handler.messages.length).toBeGreaterThanOrEqual(3);
   expect(one.handler.unreachable).toEqual([]);
 });
 
@@ -264,12 +261,12 @@ test("marks a silent peer inactive, and active again when it recovers", async ()
   const { port } = relay.address() as net.AddressInfo;
   three.transport.addPeer(2n, [`http://127.0.0.1:${port}`]);
   two.transport.addPeer(3n, [three.url]);
-  await until(() => three.transport.streamsWith(2n) === 4);
+  await expect.poll(() => three.transport.streamsWith(2n)).toBe(4);
   isMute = true;
-  await until(() => healthOf(three, 2n)?.activeSinceMs === undefined);
+  await expect.poll(() => healthOf(three, 2n)?.activeSinceMs).toBeUndefined();
   isMute = false;
-  await until(() => healthOf(three, 2n)?.activeSinceMs !== undefined);
-  await until(() => three.transport.streamsWith(2n) === 4);
+  await expect.poll(() => healthOf(three, 2n)?.activeSinceMs).toBeDefined();
+  await expect.poll(() => three.transport.streamsWith(2n)).toBe(4);
   expect(three.transport.metrics.of(2n).disconnects.value).toBeGreaterThan(0);
   expect(isConnected(one)).toBe(true);
 });
@@ -299,7 +296,7 @@ test.each([
     });
     const one = await startOne(1n, { limits: { ...fastLimits, idleTimeoutMs: 600_000 } });
     one.transport.addPeer(9n, [url]);
-    await until(() => one.handler.messages.length >= 2);
+    await expect.poll(() => one.handler.messages.length).toBeGreaterThanOrEqual(2);
     expect(one.handler.messages[1]).toMatchObject({ from: 9n, commit: 7 });
   },
 );
@@ -314,10 +311,10 @@ test("redials a peer that sends garbage, without affecting other peers", async (
   });
   const [one, two] = (await start(2, { limits: fastLimits })) as [TestMember, TestMember];
   one.transport.addPeer(9n, [url]);
-  await until(() => dials > 4);
+  await expect.poll(() => dials).toBeGreaterThan(4);
   expect(one.transport.metrics.of(9n).receiveFailures.value).toBeGreaterThan(1);
   two.transport.send([heartbeat(2n, 1n)]);
-  await until(() => one.handler.messages.length === 1);
+  await expect.poll(() => one.handler.messages).toHaveLength(1);
 });
 
 test("drops local message types and messages from removed members", async () => {
@@ -329,7 +326,7 @@ test("drops local message types and messages from removed members", async () => 
     heartbeat(7n, 2n),
     heartbeat(1n, 2n, 5),
   ]);
-  await until(() => two.handler.messages.length === 1);
+  await expect.poll(() => two.handler.messages).toHaveLength(1);
   expect(two.handler.messages[0]?.commit).toBe(5);
   expect(two.transport.metrics.of(1n).receiveFailures.value).toBe(3);
 });
@@ -343,9 +340,8 @@ test("rejects a member with another cluster id or an incompatible version", asyn
     other.transport.addPeer(1n, [one.url]);
     other.transport.send([heartbeat(other.id, 1n)]);
   }
-  await until(
-    () => stranger.handler.unreachable.length > 0 && ancient.handler.unreachable.length > 0,
-  );
+  await expect.poll(() => stranger.handler.unreachable.length).toBeGreaterThan(0);
+  await expect.poll(() => ancient.handler.unreachable.length).toBeGreaterThan(0);
   await new Promise((resolve) => setTimeout(resolve, 100));
   expect(one.transport.streamsWith(2n) + one.transport.streamsWith(3n)).toBe(0);
   expect(one.handler.messages).toEqual([]);
@@ -356,10 +352,11 @@ test("notifies a removed member on both streams and POSTs", async () => {
   one.handler.removed.add(2n);
   const two = await startOne(2n, { limits: fastLimits });
   two.transport.addPeer(1n, [one.url]);
-  await until(() => two.handler.removedNotices > 0);
+  await expect.poll(() => two.handler.removedNotices).toBeGreaterThan(0);
   const before = two.handler.removedNotices;
   two.transport.send([heartbeat(2n, 1n)]);
-  await until(() => two.handler.removedNotices > before && two.handler.unreachable.length > 0);
+  await expect.poll(() => two.handler.removedNotices).toBeGreaterThan(before);
+  await expect.poll(() => two.handler.unreachable.length).toBeGreaterThan(0);
   expect(one.handler.messages).toEqual([]);
 });
 
@@ -368,17 +365,17 @@ test("reconnects at an updated address and stops sending to a removed peer", asy
   const old = await startOne(2n, { limits: fastLimits });
   one.transport.addPeer(2n, [old.url]);
   old.transport.addPeer(1n, [one.url]);
-  await until(() => isConnected(one) && isConnected(old));
+  await expect.poll(() => isConnected(one) && isConnected(old)).toBe(true);
   await old.close();
-  await until(() => healthOf(one, 2n)?.activeSinceMs === undefined);
+  await expect.poll(() => healthOf(one, 2n)?.activeSinceMs).toBeUndefined();
   const moved = await startOne(2n, { limits: fastLimits });
   moved.transport.addPeer(1n, [one.url]);
   one.transport.updatePeer(2n, ["nonsense", moved.url]);
-  await until(() => isConnected(one) && isConnected(moved));
+  await expect.poll(() => isConnected(one) && isConnected(moved)).toBe(true);
   one.transport.removePeer(2n);
   expect(one.transport.health()).toEqual([]);
   one.transport.send([heartbeat(1n, 2n)]);
-  await until(() => moved.transport.streamsWith(1n) === 0);
+  await expect.poll(() => moved.transport.streamsWith(1n)).toBe(0);
   expect(moved.handler.messages).toEqual([]);
 });
 
@@ -386,10 +383,10 @@ test("reports a peer as gone when it stops listening, but not when it rejects re
   const [one, two] = (await start(2, { limits: fastLimits })) as [TestMember, TestMember];
   const refusing = await fakePeer((_, response) => response.writeHead(404).end());
   one.transport.addPeer(9n, [refusing]);
-  await until(() => one.transport.streamsWith(2n) === 4);
+  await expect.poll(() => one.transport.streamsWith(2n)).toBe(4);
   expect(one.handler.gone).toEqual([]);
   await two.close();
-  await until(() => one.handler.gone.length > 0);
+  await expect.poll(() => one.handler.gone.length).toBeGreaterThan(0);
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(new Set(one.handler.gone)).toEqual(new Set([2n]));
   expect(one.handler.gone.length).toBeLessThanOrEqual(2); // At most once per stream.
@@ -400,18 +397,18 @@ test("finds the working address among several", async () => {
   const one = await startOne(1n, { limits: fastLimits });
   two.transport.addPeer(1n, [one.url]);
   one.transport.addPeer(2n, ["http://127.0.0.1:1", "unix:///nowhere/at/all", two.url]);
-  await until(() => isConnected(one));
+  await expect.poll(() => isConnected(one)).toBe(true);
 });
 
 test("replies to an unknown member at its advertised URL", async () => {
   const one = await startOne(1n, { limits: fastLimits });
   const late = await startOne(5n, { limits: fastLimits });
   late.transport.addPeer(1n, [one.url]);
-  await until(() => healthOf(late, 1n)?.activeSinceMs === undefined);
+  await expect.poll(() => healthOf(late, 1n)?.activeSinceMs).toBeUndefined();
   late.transport.send([aMessage({ type: MessageType.appResp, from: 5n, to: 1n, index: 3 })]);
-  await until(() => one.handler.messages.length === 1);
+  await expect.poll(() => one.handler.messages).toHaveLength(1);
   one.transport.send([heartbeat(1n, 5n, 77)]);
-  await until(() => late.handler.messages.length === 1);
+  await expect.poll(() => late.handler.messages).toHaveLength(1);
   expect(late.handler.messages[0]?.commit).toBe(77);
 });
 
@@ -427,14 +424,14 @@ test("closes quickly with messages in flight and ignores later sends", async () 
 
 test("reports support for applied polls only while the peer is connected", async () => {
   const [one, two] = (await start(2)) as [TestMember, TestMember];
-  await until(() => one.transport.answersPolls(2n));
+  await expect.poll(() => one.transport.answersPolls(2n)).toBe(true);
   const context = Buffer.from("question");
   const polls = [MessageType.appliedPoll, MessageType.appliedPollResp].map((type) =>
     aMessage({ type, from: 1n, to: 2n, index: 7, context }),
   );
   one.transport.send(polls);
-  await until(() => two.handler.messages.length === 2);
+  await expect.poll(() => two.handler.messages).toHaveLength(2);
   expect(two.handler.messages.map(plain)).toEqual(polls.map(plain));
   await two.close();
-  await until(() => !one.transport.answersPolls(2n));
+  await expect.poll(() => one.transport.answersPolls(2n)).toBe(false);
 });

@@ -15,7 +15,7 @@ import { delay } from "../../io/time/delay.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";
 import { aMessage } from "./testing/any-message.ts";
-import { startMember, startMembers, type TestMember, until } from "./testing/test-member.ts";
+import { startMember, startMembers, type TestMember } from "./testing/test-member.ts";
 
 ignoreStalls();
 
@@ -79,11 +79,13 @@ test("transfers a snapshot file and reports success after the receiver has accep
   two.handler.onSnapshotHook = () => new Promise((resolve) => (release = resolve));
   const file = await databaseFile((3 << 20) + 17);
   one.transport.sendSnapshot(snapshotMessage(), file);
-  await until(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes === file.sizeBytes);
+  await expect
+    .poll(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes)
+    .toBe(file.sizeBytes);
   await delay(systemClock, 400); // Longer than the idle timeout.
   expect(one.handler.snapshotsSent).toEqual([]);
   release();
-  await until(() => one.handler.snapshotsSent.length === 1);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(1);
   expect(one.handler.snapshotsSent).toEqual([[2n, true]]);
   const [taken] = two.handler.snapshots;
   expect(taken?.message.snapshot?.metadata).toEqual(snapshotMessage().snapshot?.metadata);
@@ -112,7 +114,7 @@ test("transfers an empty file and fails a concurrent snapshot to the same peer",
   const file = await databaseFile(0);
   one.transport.sendSnapshot(snapshotMessage(), file);
   one.transport.sendSnapshot(snapshotMessage(), file);
-  await until(() => one.handler.snapshotsSent.length === 2);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(2);
   expect(one.handler.snapshotsSent).toEqual([
     [2n, false],
     [2n, true],
@@ -124,14 +126,14 @@ test("reports one failure each for an unknown peer, a missing file, a wrong size
   const [one] = await startTwo();
   const file = await databaseFile(1000);
   one.transport.sendSnapshot(snapshotMessage({ to: 8n }), file);
-  await until(() => one.handler.snapshotsSent.length === 1);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(1);
   one.transport.sendSnapshot(snapshotMessage(), { path: join(folder, "none"), sizeBytes: 1 });
-  await until(() => one.handler.snapshotsSent.length === 2);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(2);
   await truncate(file.path, 500);
   one.transport.sendSnapshot(snapshotMessage(), file);
-  await until(() => one.handler.snapshotsSent.length === 3);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(3);
   one.transport.send([snapshotMessage()]);
-  await until(() => one.handler.snapshotsSent.length === 4);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(4);
   expect(one.handler.snapshotsSent.every(([, ok]) => !ok)).toBe(true);
 });
 
@@ -140,16 +142,16 @@ test("reports failure when the receiver rejects or cannot install the snapshot",
   const file = await databaseFile(1 << 20);
   two.handler.snapshotFolder = undefined;
   one.transport.sendSnapshot(snapshotMessage(), file);
-  await until(() => one.handler.snapshotsSent.length === 1);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(1);
   two.handler.snapshotFolder = join(folder, "2");
   two.handler.onSnapshotHook = () => Promise.reject(new Error("not now"));
   one.transport.sendSnapshot(snapshotMessage(), file);
-  await until(() => one.handler.snapshotsSent.length === 2);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(2);
   expect(one.handler.snapshotsSent.every(([, ok]) => !ok)).toBe(true);
   expect(two.transport.metrics.of(1n).snapshotReceiveFailures.value).toBe(1);
   two.handler.removed.add(1n);
   one.transport.sendSnapshot(snapshotMessage(), file);
-  await until(() => one.handler.snapshotsSent.length === 3);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(3);
   expect(one.handler.removedNotices).toBeGreaterThan(0);
 });
 
@@ -163,12 +165,12 @@ test("removes the temporary file when the disk fails", async () => {
   const [one, two] = await startTwo({ disk });
   const file = await databaseFile(200_000);
   one.transport.sendSnapshot(snapshotMessage(), file);
-  await until(() => one.handler.snapshotsSent.length === 1);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(1);
   expect(await received(two)).toEqual([]);
   expect(two.handler.snapshotFailures).toEqual([new Error("EIO")]);
   failing = false;
   one.transport.sendSnapshot(snapshotMessage(), file);
-  await until(() => one.handler.snapshotsSent.length === 2);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(2);
   expect(one.handler.snapshotsSent[1]).toEqual([2n, true]);
   expect(await received(two)).toEqual(["500.snap.db"]);
 });
@@ -176,7 +178,7 @@ test("removes the temporary file when the disk fails", async () => {
 test("rejects a file above the size limit", async () => {
   const [one, two] = await startTwo({ limits: { ...fastLimits, maxSnapshotBytes: 100_000 } });
   one.transport.sendSnapshot(snapshotMessage(), await databaseFile(3 << 20));
-  await until(() => one.handler.snapshotsSent.length === 1);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(1);
   expect(one.handler.snapshotsSent).toEqual([[2n, false]]);
   expect(await received(two)).toEqual([]);
 });
@@ -214,10 +216,10 @@ test("removes the temporary file when a transfer is aborted", async () => {
   const failures = two.transport.metrics.of(1n).snapshotReceiveFailures;
   const cut = beginRawSnapshot(two, 1_000_000);
   cut.write(Buffer.alloc(500_000));
-  await until(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes === 500_000);
+  await expect.poll(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes).toBe(500_000);
   expect((await received(two)).length).toBe(1);
   cut.destroy();
-  await until(() => failures.value === 1);
+  await expect.poll(() => failures.value).toBe(1);
   expect(await received(two)).toEqual([]);
   expect(two.handler.snapshots).toEqual([]);
 });
@@ -227,7 +229,7 @@ test("removes the temporary file when a transfer stalls", async () => {
   const failures = two.transport.metrics.of(1n).snapshotReceiveFailures;
   const stalled = beginRawSnapshot(two, 1_000_000);
   stalled.write(Buffer.alloc(300_000));
-  await until(() => failures.value === 1);
+  await expect.poll(() => failures.value).toBe(1);
   expect(await received(two)).toEqual([]);
   expect(two.handler.snapshots).toEqual([]);
 });
@@ -243,7 +245,7 @@ test("times out when the receiver stops reading", async () => {
   const { port } = server.address() as net.AddressInfo;
   one.transport.addPeer(7n, [`http://127.0.0.1:${port}`]);
   one.transport.sendSnapshot(snapshotMessage({ to: 7n }), await databaseFile(20 << 20));
-  await until(() => one.handler.snapshotsSent.length === 1);
+  await expect.poll(() => one.handler.snapshotsSent).toHaveLength(1);
   expect(one.handler.snapshotsSent).toEqual([[7n, false]]);
   expect(one.handler.unreachable).toContain(7n);
   expect(one.transport.metrics.of(7n).snapshotSendDoneBytes).toBeLessThan(20 << 20);
@@ -289,7 +291,7 @@ test("closing aborts a transfer in progress", async () => {
   const [one, two] = await startTwo({ limits: patientLimits });
   two.handler.onSnapshotHook = () => new Promise(() => undefined);
   one.transport.sendSnapshot(snapshotMessage(), await databaseFile(1 << 20));
-  await until(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes === 1 << 20);
+  await expect.poll(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes).toBe(1 << 20);
   await one.close();
   expect(one.transport.metrics.of(2n).snapshotSendsInFlight).toBe(0);
 });

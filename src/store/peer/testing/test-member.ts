@@ -1,8 +1,8 @@
 // Starts real transports on loopback for tests, with a handler that records what they deliver.
 
+import { expect } from "vitest";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { Random } from "../../../base/random.ts";
-import { patienceMs } from "../../../base/testing/patience.ts";
 import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import type { Message } from "../../raft/message.ts";
@@ -125,7 +125,7 @@ export async function startMembers(
     Array.from({ length: count }, (_, i) => startMember(BigInt(i + 1), options)),
   );
   introduce(members);
-  await until(() => members.every(isConnected));
+  await expect.poll(() => members.every(isConnected)).toBe(true);
   return members;
 }
 
@@ -138,13 +138,4 @@ export function introduce(members: readonly TestMember[]): void {
 /** Returns whether all four streams to every peer are connected. */
 export function isConnected(member: TestMember): boolean {
   return member.transport.health().every(({ id }) => member.transport.streamsWith(id) === 4);
-}
-
-/** Polls until `condition` holds. Rejects after `timeoutMs`. */
-export async function until(condition: () => boolean, timeoutMs = patienceMs): Promise<void> {
-  const deadline = performance.now() + timeoutMs;
-  while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`timed out waiting for ${condition}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
 }

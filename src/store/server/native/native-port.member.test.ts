@@ -242,12 +242,12 @@ test("survives arbitrary payloads and answers a request with an id exactly once"
       // reading.
       peer.send(frame(MessageType.MsgGetReq, Buffer.concat([field(1, "a"), id])));
       const isLast = ({ payload }: Frame) => payload.subarray(-3).equals(id);
-      while (!peer.frames.some(isLast) && !peer.isClosed) await tick();
+      await expect
+        .poll(() => peer.frames.some(isLast) || peer.isClosed, { interval: 1 })
+        .toBe(true);
       expect(peer.frames.filter(isLast)).toHaveLength(1);
       peer.destroy();
     }),
     { numRuns: 150, seed: 5 },
   );
 });
-
-const tick = () => new Promise((resolve) => setTimeout(resolve, 1));
