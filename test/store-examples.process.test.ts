@@ -1,5 +1,5 @@
 // Runs the programs in examples/ that need a server against a Portal member. Set PORTAL_TEST_STORE
-// to an etcd endpoint to also run them against etcd.
+// to an etcd endpoint to run them against etcd instead.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { tmpdir } from "node:os";
@@ -10,16 +10,15 @@ import { Portal } from "../src/portal.ts";
 import { examplesFolder, runExampleIn } from "./support/run-example.ts";
 
 const { PORTAL_TEST_STORE: etcd } = process.env;
-const stores = ["a Portal member", ...(etcd ? [`the store at ${etcd}`] : [])];
 
-describe.each(stores)("on %s", (name) => {
+describe(etcd ? "on etcd" : "on a Portal member", () => {
   let portal: Portal | undefined;
   let endpoint = etcd as string;
   const run = (example: string, ...args: string[]) =>
     runExampleIn(tmpdir(), example, endpoint, ...args);
 
   beforeAll(async () => {
-    if (name === stores[0]) {
+    if (!etcd) {
       portal = await Portal.start({ memory: true });
       endpoint = portal.endpoints[0] as string;
     }

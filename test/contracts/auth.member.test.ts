@@ -1,5 +1,5 @@
 // The contract that every `Auth` implementation must satisfy. Set PORTAL_TEST_STORE to an etcd
-// endpoint to also run the suite against etcd.
+// endpoint to run the suite against etcd instead.
 
 import { generateKeyPairSync } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -49,13 +49,13 @@ const fixtures: Record<string, () => Promise<Fixture>> = {
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
+if (endpoint) fixtures.etcd = async () => clientFixture([endpoint]);
 
 const unauthenticated = { code: Status.UNAUTHENTICATED };
 const denied = { code: Status.PERMISSION_DENIED };
 const invalid = { code: Status.INVALID_ARGUMENT };
 
-describe.each(Object.keys(fixtures))("auth: %s", (name) => {
+describe.each(endpoint ? ["etcd"] : Object.keys(fixtures))("auth: %s", (name) => {
   let fixture: Fixture;
   let auth: Auth;
   let other: Auth;

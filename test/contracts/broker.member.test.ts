@@ -1,5 +1,5 @@
 // The contract that every `Broker` implementation must satisfy. Set PORTAL_TEST_STORE to an etcd
-// endpoint to also run the suite against etcd.
+// endpoint to run the suite against etcd instead.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
@@ -64,12 +64,12 @@ function clientFixture(endpoints: readonly string[], end?: () => Promise<void>):
   };
 }
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
+if (endpoint) fixtures.etcd = async () => clientFixture([endpoint]);
 
 const message = (text: string, headers = {}) => ({ headers, body: Buffer.from(text) });
 const textOf = (event: BrokerEvent) => Buffer.from(event.body).toString();
 
-describe.each(Object.keys(fixtures))("broker: %s", (name) => {
+describe.each(endpoint ? ["etcd"] : Object.keys(fixtures))("broker: %s", (name) => {
   let fixture: Fixture;
   let one: Broker;
   let other: Broker;

@@ -1,5 +1,5 @@
 // The contract of `Events` on every `Topics` implementation. Set PORTAL_TEST_STORE to an etcd
-// endpoint to also run the suite against etcd.
+// endpoint to run the suite against etcd instead.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { z } from "zod";
@@ -72,11 +72,11 @@ const fixtures: Record<string, () => Promise<Fixture>> = {
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
+if (endpoint) fixtures.etcd = async () => clientFixture([endpoint]);
 
 const fastRetries = { retryDelay: { minMs: 1, maxMs: 10 } };
 
-describe.each(Object.keys(fixtures))("events: %s", (name) => {
+describe.each(endpoint ? ["etcd"] : Object.keys(fixtures))("events: %s", (name) => {
   let fixture: Fixture;
   let topics: Topics;
   let events: Events;

@@ -1,6 +1,6 @@
 // The contract that every `Registry` implementation must satisfy. The suite runs in memory, on a
 // Portal member and on loopback mDNS. Set PORTAL_TEST_STORE to an etcd endpoint, such as
-// "http://127.0.0.1:2379", to also run it against etcd.
+// "http://127.0.0.1:2379", to run it against etcd instead.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../src/base/testing/patience.ts";
@@ -61,7 +61,7 @@ const fixtures: Record<string, () => Promise<Fixture>> = {
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) fixtures[`the store at ${endpoint}`] = () => clientFixture([endpoint]);
+if (endpoint) fixtures.etcd = () => clientFixture([endpoint]);
 
 function record(name: string, id: string, more: Partial<ServiceRecord> = {}): ServiceRecord {
   const nodes = [{ id, address: "127.0.0.1:9000", metadata: { transport: "grpc" } }];
@@ -73,7 +73,7 @@ function idsOf(services: readonly ServiceRecord[]): string[] {
   return services.flatMap(({ nodes }) => nodes.map(({ id }) => id)).sort();
 }
 
-describe.each(Object.keys(fixtures))("registry: %s", (kind) => {
+describe.each(endpoint ? ["etcd"] : Object.keys(fixtures))("registry: %s", (kind) => {
   let fixture: Fixture;
   let mine: Registry;
   let other: Registry;

@@ -1,6 +1,6 @@
 // The contract that the scheduler expects of a `Store`. The suite runs on a Portal member and on
 // the in-memory model. Set PORTAL_TEST_STORE to an etcd endpoint, such as "http://127.0.0.1:2379",
-// to also run it against etcd.
+// to run it against etcd instead.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../src/base/testing/patience.ts";
@@ -62,11 +62,11 @@ const fixtures: Record<string, () => Promise<Fixture>> = {
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) fixtures[`the store at ${endpoint}`] = () => clientFixture([endpoint]);
+if (endpoint) fixtures.etcd = () => clientFixture([endpoint]);
 
 const text = (entry: Entry | undefined) => entry && Buffer.from(entry.value).toString();
 
-describe.each(Object.keys(fixtures))("scheduler store: %s", (name) => {
+describe.each(endpoint ? ["etcd"] : Object.keys(fixtures))("scheduler store: %s", (name) => {
   let fixture: Fixture;
   let store: Store;
   let at = "";

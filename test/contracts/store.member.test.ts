@@ -1,5 +1,5 @@
 // The contract that every `Store` of the service toolkit must satisfy. Set PORTAL_TEST_STORE to an
-// etcd endpoint to also run the suite against etcd.
+// etcd endpoint to run the suite against etcd instead.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -49,9 +49,9 @@ const fixtures: Record<string, () => Promise<Fixture>> = {
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
+if (endpoint) fixtures.etcd = async () => clientFixture([endpoint]);
 
-describe.each(Object.keys(fixtures))("store: %s", (name) => {
+describe.each(endpoint ? ["etcd"] : Object.keys(fixtures))("store: %s", (name) => {
   let fixture: Fixture;
   let store: Store;
   let tests = 0;

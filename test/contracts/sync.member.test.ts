@@ -1,5 +1,5 @@
 // The contract that every `Sync` implementation must satisfy. Set PORTAL_TEST_STORE to an etcd
-// endpoint to also run the suite against etcd.
+// endpoint to run the suite against etcd instead.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../src/base/testing/patience.ts";
@@ -46,9 +46,9 @@ const fixtures: Record<string, () => Promise<Fixture>> = {
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
+if (endpoint) fixtures.etcd = async () => clientFixture([endpoint]);
 
-describe.each(Object.keys(fixtures))("sync: %s", (name) => {
+describe.each(endpoint ? ["etcd"] : Object.keys(fixtures))("sync: %s", (name) => {
   let fixture: Fixture;
   let one: Sync;
   let other: Sync;

@@ -15,7 +15,6 @@ import { connectTransport } from "../connection/grpc-transport.ts";
 import { allKeys, Client, deleteKey, type KeyValue, op } from "../index.ts";
 
 const { PORTAL_TEST_STORE: etcd } = process.env;
-const stores = ["a Portal member", ...(etcd ? [`the store at ${etcd}`] : [])];
 const increment = (kv: KeyValue | undefined) => String(Number(kv?.text ?? 0) + 1);
 const unknown = { reason: "outcomeUnknown", notExecuted: false };
 
@@ -44,10 +43,10 @@ function losingClient(fault: (deliver: () => Promise<unknown>) => unknown, notEx
   return losing;
 }
 
-describe.each(stores)("on %s", (name) => {
+describe(etcd ? "on etcd" : "on a Portal member", () => {
   let portal: Portal | undefined;
   beforeAll(async () => {
-    if (name === stores[0]) portal = await Portal.start({ memory: true });
+    if (!etcd) portal = await Portal.start({ memory: true });
     const endpoints = portal?.endpoints ?? String(etcd);
     client = new Client({ endpoints, namespace: "update/", timeoutMs: 60_000 });
   });

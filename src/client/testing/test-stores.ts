@@ -1,4 +1,4 @@
-// Runs a suite against an embedded member, and against the store that PORTAL_TEST_STORE names.
+// Runs a suite against an embedded member, or against the store that PORTAL_TEST_STORE names.
 
 import { afterAll, beforeAll, beforeEach, describe, onTestFinished } from "vitest";
 import type { Clock } from "../../io/time/clock.ts";
@@ -20,13 +20,12 @@ type Interceptors = { [Service in "kv" | "lease"]?: Partial<Transport[Service]> 
 
 export function describeStores(namespace: string, define: (store: TestStore) => void): void {
   const { PORTAL_TEST_STORE: etcd } = process.env;
-  const names = ["a Portal member", ...(etcd ? [`the store at ${etcd}`] : [])];
-  describe.each(names)("on %s", (name) => {
+  describe(etcd ? "on etcd" : "on a Portal member", () => {
     const options = { namespace, timeoutMs: 60_000 };
     let portal: Portal | undefined;
     let client: Client;
     beforeAll(async () => {
-      if (name === names[0]) portal = await Portal.start({ memory: true });
+      if (!etcd) portal = await Portal.start({ memory: true });
       client = new Client({ ...options, endpoints: portal?.endpoints ?? String(etcd) });
     });
     beforeEach(async () => void (await client.delete(allKeys)));

@@ -14,7 +14,7 @@ import { dashboardPlugin } from "../server/plugin.ts";
 
 /**
  * Whether other tests use the same store, in which case no test may enable authentication.
- * PORTAL_TEST_ALONE declares that the external cluster belongs to a single test.
+ * PORTAL_TEST_ALONE declares that the external cluster belongs to a single test file.
  */
 export const isStoreShared =
   process.env.PORTAL_TEST_ENDPOINTS !== undefined && process.env.PORTAL_TEST_ALONE === undefined;
