@@ -1,5 +1,5 @@
 // Damages the files of real cluster members, and observes the repair as clients and operators do.
-// The simulator covers many more interleavings, and test/interop/repair.mjs covers mixed clusters.
+// The simulator covers many more interleavings, and the interop suite `repair` covers mixed clusters.
 import { cpSync, renameSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

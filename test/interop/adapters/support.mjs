@@ -1,9 +1,14 @@
 // Loads the third-party packages, and has the helpers that the adapters' tests share.
+//
+// The packages have a lockfile of their own, so that they do not slow down `npm ci`. Keyv 6 would also
+// make it warn on Node 20. The global setup installs them.
 import { once } from "node:events";
 import { createRequire } from "node:module";
+import { fileURLToPath } from "node:url";
 import { onTestFinished, vi } from "vitest";
+import { installedFromLock } from "../../platforms/downloads.mjs";
 
-export const modules = process.env.PORTAL_ADAPTER_PACKAGES;
+export const modules = installedFromLock(fileURLToPath(new URL(".", import.meta.url)));
 export const require = createRequire(modules);
 
 /** Moves only `Date` ahead until the test ends. The server's leases are not affected. */

@@ -3,7 +3,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/support.mjs";
-import { hasNetworkNamespaces } from "../etcd-suites/network-namespace.mjs";
+import { hasNetworkNamespaces } from "../go-suites/network-namespace.mjs";
 
 const folder = join(root, "test/interop");
 const notSuites = [

@@ -1,4 +1,4 @@
-// Uses real directories for Caddy's storages. test/interop/front-door/shared-doors.mjs runs Caddy itself.
+// Uses real directories for Caddy's storages. test/interop/front-door/ runs Caddy itself.
 
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,0 +1,4 @@
+// Checks the history of three members for linearizability.
+import { declareHistoryTests } from "./histories.mjs";
+
+declareHistoryTests(3);
