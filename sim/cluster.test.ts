@@ -7,7 +7,7 @@ import { byLength, isShort } from "../test/support/length.ts";
 import { runClusterSeed } from "./cluster.ts";
 import { lastTestedSeed } from "./tested-seeds.ts";
 
-const maxSeeds = byLength({ short: 1, full: lastTestedSeed.cluster });
+const maxSeeds = byLength({ short: 1, full: 10, long: lastTestedSeed.cluster });
 
 it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runClusterSeed(7);
@@ -35,13 +35,13 @@ it("maintains every cluster invariant under fault injection", async () => {
   expect(total.terms).toBeGreaterThan(2 * maxSeeds);
   expect(total.starts).toBeGreaterThan(4 * maxSeeds);
   expect(total.snapshots).toBeGreaterThan(maxSeeds / 6);
-  expect(backlogReads.mock.calls.length).toBeGreaterThanOrEqual(Math.floor(maxSeeds / 20));
+  expect(backlogReads.mock.calls.length).toBeGreaterThanOrEqual(Math.ceil(maxSeeds / 20));
   expect(total.permissionRounds).toBeGreaterThan(maxSeeds / 2);
   expect(total.membershipChanges).toBeGreaterThan(maxSeeds / 6);
 });
 
 it.skipIf(isShort)("keeps reads linearizable while long commands are being applied", async () => {
-  for (let seed = 1; seed <= 8; seed++) {
+  for (let seed = 1; seed <= byLength({ short: 0, full: 2, long: 8 }); seed++) {
     expect(
       (await runClusterSeed(seed, { hasReaders: true })).violation,
       `seed ${seed}`,

@@ -6,7 +6,7 @@ import { byLength } from "../test/support/length.ts";
 import { type SimulationCounts, simulateCrashes } from "./member-crash.ts";
 
 const replayed = process.env.PORTAL_SIM_SEED;
-const maxSeeds = byLength({ short: 5, full: 200 });
+const maxSeeds = byLength({ short: 5, full: 40, long: 200 });
 
 it("a single member loses no acknowledged write when power fails at any point", async () => {
   const total: SimulationCounts = {

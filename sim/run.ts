@@ -41,7 +41,7 @@ const usage = `Usage:
   --data      simulate an app with kept data, its deploys and its restores on a failing disk
   --sweep     inject each fault before each system call of the scripted --data scenarios. A seed
               is the number of one such case, and without seeds all cases run
-  --rest      with --ci, --release or --long, omit the first seeds, which npm run test:all runs
+  --rest      with --ci, --release or --long, omit the first seeds, which npm run test:long runs
   --jobs J    number of parallel processes (default: one per core)`;
 
 const seedCounts = {

@@ -10,7 +10,7 @@ import type { Machine } from "./machine.ts";
 import { replaceMethod } from "./planted/patch.ts";
 import { ScriptedCluster } from "./scripted-cluster.ts";
 
-const seeds = Array.from({ length: byLength({ short: 1, full: 4 }) }, (_, at) => at + 1);
+const seeds = Array.from({ length: byLength({ short: 1, full: 2, long: 4 }) }, (_, at) => at + 1);
 let cluster: ScriptedCluster;
 
 afterEach(() => cluster.stop());

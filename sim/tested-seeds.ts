@@ -1,5 +1,5 @@
 /**
- * The last seed that each simulation's test runs at full length. `npm run sim -- --ci --rest`
+ * The last seed that each simulation's test runs at long length. `npm run sim -- --ci --rest`
  * continues with the next one.
  */
 export const lastTestedSeed = {

@@ -6,7 +6,7 @@ import { byLength, isShort } from "../../test/support/length.ts";
 import { lastTestedSeed } from "../tested-seeds.ts";
 import { runClientSeed } from "./client-world.ts";
 
-const maxSeeds = byLength({ short: 1, full: lastTestedSeed.client });
+const maxSeeds = byLength({ short: 1, full: 5, long: lastTestedSeed.client });
 
 it.skipIf(isShort).each([1, 9])("produces the same run each time for seed %i", async (seed) => {
   const first = await runClientSeed(seed, { recordsEvents: true });

@@ -13,9 +13,9 @@ import {
 } from "./data-runs.ts";
 import { scenarios } from "./scenarios.ts";
 
-const maxSeeds = byLength({ short: 1, full: lastTestedSeed.data });
+const maxSeeds = byLength({ short: 1, full: 10, long: lastTestedSeed.data });
 /** These numbers are prime, so that the sample has every kind of fault. */
-const stride = byLength({ short: 0, full: 251, long: 41 });
+const strides = byLength({ short: [], full: [757], long: [41, 251] });
 /** The deploys of these scenarios crash, or lack their volume. */
 const failing = ["failed-deploy", "forgotten-volume"];
 
@@ -38,7 +38,7 @@ it.skipIf(isShort)(
   async () => {
     const cases = await listSweepCases();
     for (const [at, one] of cases.entries()) {
-      if (at % stride !== 0) continue;
+      if (strides.every((stride) => at % stride !== 0)) continue;
       const { violation, counts } = await runSweepCase(one);
       const replay = `npm run sim -- --sweep --seed ${at + 1}\n${describeCase(one)}`;
       expect(violation, replay).toBeUndefined();

@@ -7,10 +7,10 @@ import { lastTestedSeed } from "../tested-seeds.ts";
 import { runRaftSeed } from "./raft-world.ts";
 
 it.each([
-  { faults: "fault injection", losesLogs: false, full: lastTestedSeed.raft },
-  { faults: "log loss", losesLogs: true, full: lastTestedSeed.raftRepair },
-])("maintains the Raft safety properties under $faults", ({ losesLogs, full }) => {
-  const maxSeeds = byLength({ short: 16, full });
+  { faults: "fault injection", losesLogs: false, full: 150, long: lastTestedSeed.raft },
+  { faults: "log loss", losesLogs: true, full: 40, long: lastTestedSeed.raftRepair },
+])("maintains the Raft safety properties under $faults", ({ losesLogs, full, long }) => {
+  const maxSeeds = byLength({ short: 16, full, long });
   const flags = losesLogs ? "--raft --repair" : "--raft";
   const total: Record<string, number> = {};
   for (let seed = 1; seed <= maxSeeds; seed++) {

@@ -5,7 +5,7 @@ import { byLength, isShort } from "../../test/support/length.ts";
 import { runClusterSeed } from "../cluster.ts";
 import { lastTestedSeed } from "../tested-seeds.ts";
 
-const maxSeeds = byLength({ short: 1, full: lastTestedSeed.repair });
+const maxSeeds = byLength({ short: 1, full: 12, long: lastTestedSeed.repair });
 
 it.skipIf(isShort)("repeats the same damage and repairs for the same seed", async () => {
   const first = await runClusterSeed(1, { repair: {} });
@@ -41,23 +41,25 @@ it("loses nothing and heals whenever a sound copy of every write remains", async
 // Few of the seeds above keep the initial membership, which the availability oracle requires.
 it.skipIf(isShort)("serves while a minority is away, and seldom needs an excuse", async () => {
   const repair = { scenarios: ["powerCut"], checksAvailability: true } as const;
+  const seeds = byLength({ short: 0, full: 3, long: 10 });
   let [served, excused] = [0, 0];
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     const { violation, counts } = await runClusterSeed(seed, { faults: ["wallClock"], repair });
     expect(violation, `seed ${seed}`).toBeUndefined();
     served += counts["availability.served"] ?? 0;
     excused += counts["availability.excused"] ?? 0;
   }
-  expect(served).toBeGreaterThan(2 * excused + 5);
+  expect(served).toBeGreaterThan(2 * excused + seeds / 2);
 });
 
 it("heals damage to the databases of all members", async () => {
+  const seeds = byLength({ short: 1, full: 3, long: 8 });
   let rebuilds = 0;
-  for (let seed = 1; seed <= byLength({ short: 1, full: 8 }); seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     const repair = { scenarios: ["allDatabases"], limit: "heals" } as const;
     const { violation, counts } = await runClusterSeed(2 * seed - 1, { repair });
     expect(violation, `seed ${2 * seed - 1}`).toBeUndefined();
     rebuilds += counts.rebuilds ?? 0;
   }
-  if (!isShort) expect(rebuilds).toBeGreaterThan(3);
+  if (!isShort) expect(rebuilds).toBeGreaterThan(seeds * (3 / 8));
 });
