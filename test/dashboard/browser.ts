@@ -15,6 +15,28 @@ const offlineFlags = [
   "--disable-component-update",
   "--disable-sync",
 ];
+/** Chromium honours only the last `--disable-features`, so this list repeats Playwright's. */
+const disabledFeatures = [
+  // Every window would load these two pages, which takes a second of CPU time.
+  "WebUIOmniboxPopup",
+  "WebUIOmniboxAimPopup",
+  // These contact other servers.
+  "AimEnabled",
+  "LensOverlay",
+  "MediaRouter",
+  "NetworkTimeServiceQuerying",
+  "OptimizationHints",
+  "PreconnectToSearch",
+  // These interfere with automation.
+  "AvoidCorsURLLoaderRestartOnRedirect",
+  "AvoidUnnecessaryBeforeUnloadCheckSync",
+  "DestroyProfileOnBrowserClose",
+  "HttpsFirstBalancedModeAutoEnable",
+  "HttpsUpgrades",
+  "PaintHolding",
+  "SuppressFullscreenFromUnfocusedView",
+  "ThirdPartyStoragePartitioning",
+];
 /**
  * A script that extends long timers. On a busy machine, a toast could otherwise expire before the
  * test clicks its Undo button.
@@ -44,9 +66,8 @@ export class TestBrowser implements AsyncDisposable {
   }
 
   static async start(executablePath: string): Promise<TestBrowser> {
-    return new TestBrowser(
-      await chromium.launch({ executablePath, args: offlineFlags, timeout: patienceMs }),
-    );
+    const args = [...offlineFlags, `--disable-features=${disabledFeatures}`];
+    return new TestBrowser(await chromium.launch({ executablePath, args, timeout: patienceMs }));
   }
 
   async open(address: string, options: BrowserContextOptions = {}): Promise<Page> {

@@ -45,7 +45,8 @@ export async function startTestDashboard(
 ): Promise<TestDashboard> {
   const endpoints = process.env.PORTAL_TEST_ENDPOINTS?.split(",");
   const storage = dataDir ? { dataDir } : { memory: true };
-  const portal = endpoints ? undefined : await Portal.start({ ...storage, flags });
+  const options = { ...storage, flags: { "bcrypt-cost": "4", ...flags } };
+  const portal = endpoints ? undefined : await Portal.start(options);
   const client = new Client({
     endpoints: endpoints ?? portal?.endpoints ?? [],
     timeoutMs: patienceMs,
