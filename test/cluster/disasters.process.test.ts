@@ -2,13 +2,14 @@
 // down and replaced. The clients' history must be linearizable, and all members must store the same
 // revisions.
 //
-// A full-length run takes minutes and adds a five-member cluster. Set PORTAL_TEST_ETCD to an etcd
-// binary to validate the test itself against etcd.
+// A full-length run injects each kind of fault once, into one of the three clusters. A long run
+// injects every kind into clusters of both sizes. Set PORTAL_TEST_ETCD to an etcd binary to
+// validate the test itself against etcd.
 import { expect, test } from "vitest";
 import { checkHistory } from "../support/check-history.mjs";
 import { type Cluster, startCluster } from "../support/cluster.mjs";
 import { type DisasterName, disasters, injectDisasters } from "../support/disasters.mjs";
-import { byLength, isShort } from "../support/length.ts";
+import { byLength, isLong, isShort } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
 
@@ -24,6 +25,12 @@ const mainDisasters: readonly DisasterName[] = [
   "replaceMember",
   "killAll",
 ];
+/** With three members, these faults resemble the loss of one member or of one link. */
+const fiveMemberDisasters: readonly DisasterName[] = ["killMajority", "partitionMinority", "ring"];
+const allDisasters = Object.keys(disasters) as DisasterName[];
+const otherDisasters = allDisasters.filter(
+  (name) => !mainDisasters.includes(name) && !fiveMemberDisasters.includes(name),
+);
 
 test("three members stay linearizable through kills, pauses and partitions", async () => {
   await runScenario(3, isShort ? mainDisasters.slice(0, 2) : mainDisasters, {
@@ -33,13 +40,13 @@ test("three members stay linearizable through kills, pauses and partitions", asy
 });
 
 test.skipIf(isShort)(
-  "three members stay linearizable through every kind of fault",
+  "three members stay linearizable through faults in random order",
   { timeout: 3_600_000 },
   async () => {
     const random = new Seeded(seed + 1);
-    const all = Object.keys(disasters) as DisasterName[];
+    const names = isLong ? allDisasters : otherDisasters;
     for (let round = 0; round < byLength({ short: 0, full: 1, long: 3 }); round += 1) {
-      await runScenario(3, random.shuffled(all), {
+      await runScenario(3, random.shuffled(names), {
         durationMs: 1_500,
         clients: 12,
         seed: seed + round,
@@ -49,11 +56,11 @@ test.skipIf(isShort)(
 );
 
 test.skipIf(isShort)(
-  "five members stay linearizable through every kind of fault",
+  "five members stay linearizable through faults in random order",
   { timeout: 3_600_000 },
   async () => {
-    const all = new Seeded(seed + 2).shuffled(Object.keys(disasters) as DisasterName[]);
-    await runScenario(5, all, { durationMs: 2_000, clients: 12 });
+    const names = new Seeded(seed + 2).shuffled(isLong ? allDisasters : fiveMemberDisasters);
+    await runScenario(5, names, { durationMs: 2_000, clients: 12 });
   },
 );
 
@@ -85,7 +92,8 @@ async function injectUnderLoad(
   random: Seeded,
   { durationMs, clients }: ScenarioOptions,
 ) {
-  const load = new RecordedLoad({ members: () => cluster.members, random, clients, pauseMs: 4 });
+  const pauseMs = byLength({ short: 4, full: 12, long: 4 });
+  const load = new RecordedLoad({ members: () => cluster.members, random, clients, pauseMs });
   try {
     await injectDisasters(cluster, names, random, { durationMs });
     // The history proves nothing unless enough writes succeeded.

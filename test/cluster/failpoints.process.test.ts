@@ -1,11 +1,12 @@
 // Crashes a member, as `kill -9` would, at each failpoint in the write, send, flush, snapshot and
 // compaction paths, and then restarts it. No data may be lost, and all members must have the same
-// hash. A short run covers only a few failpoints.
+// hash. Many failpoints leave the same files behind as their neighbours, so only a long run tries
+// all of them.
 import { expect, test } from "vitest";
 import { type FailpointName, failpointNames } from "../../src/base/failpoint.ts";
 import { checkHistory } from "../support/check-history.mjs";
 import { type Cluster, type Member, startCluster } from "../support/cluster.mjs";
-import { isShort } from "../support/length.ts";
+import { byLength } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { electionFlags } from "../support/stretch.ts";
@@ -15,34 +16,43 @@ import { retry } from "../support/until.mjs";
 const entriesAway = 900;
 const maxAttempts = 20;
 const args = ["--snapshot-count=200", "--snapshot-catchup-entries=100"];
+/** The clients' pause between calls. Most of a run's CPU time goes into serving them. */
+const pauseMs = byLength({ short: 3, full: 25, long: 3 });
 
-const whileWriting: readonly FailpointName[] = [
-  ...(["raftBeforeSave", "raftAfterSave", "walBeforeSync", "walAfterSync"] as const),
-  ...(["beforeStartDBTxn", "afterStartDBTxn", "beforeCommit", "afterCommit"] as const),
-  ...(["commitBeforePreCommitHook", "commitAfterPreCommitHook"] as const),
-  ...(["beforeWritebackBuf", "afterWritebackBuf"] as const),
-];
-const whileInstallingSnapshot: readonly FailpointName[] = [
-  ...(["applyBeforeOpenSnapshot", "applyAfterOpenSnapshot", "raftBeforeSaveSnap"] as const),
-  ...(["raftAfterSaveSnap", "raftBeforeApplySnap", "raftAfterApplySnap"] as const),
-  "raftAfterWALRelease",
-];
-const whileCompacting = failpointNames.filter((name) => name.startsWith("compact"));
-const forThisRun = (names: readonly FailpointName[], ...chosen: FailpointName[]) =>
-  isShort ? chosen : names;
+const whileWriting = byLength<FailpointName[]>({
+  short: ["raftBeforeSave", "walAfterSync", "beforeCommit"],
+  full: ["raftBeforeSave", "walBeforeSync", "walAfterSync", "beforeCommit", "afterCommit"],
+  long: [
+    ...(["raftBeforeSave", "raftAfterSave", "walBeforeSync", "walAfterSync"] as const),
+    ...(["beforeStartDBTxn", "afterStartDBTxn", "beforeCommit", "afterCommit"] as const),
+    ...(["commitBeforePreCommitHook", "commitAfterPreCommitHook"] as const),
+    ...(["beforeWritebackBuf", "afterWritebackBuf"] as const),
+  ],
+});
+const whileInstallingSnapshot = byLength<FailpointName[]>({
+  short: ["raftBeforeSaveSnap", "raftBeforeApplySnap"],
+  full: ["raftBeforeSaveSnap", "raftBeforeApplySnap", "raftAfterApplySnap"],
+  long: [
+    ...(["applyBeforeOpenSnapshot", "applyAfterOpenSnapshot", "raftBeforeSaveSnap"] as const),
+    ...(["raftAfterSaveSnap", "raftBeforeApplySnap", "raftAfterApplySnap"] as const),
+    "raftAfterWALRelease",
+  ],
+});
+const whileCompacting = byLength<FailpointName[]>({
+  short: ["compactBeforeSetFinishedCompact"],
+  full: [
+    "compactAfterCommitScheduledCompact",
+    "compactAfterCommitBatch",
+    "compactBeforeSetFinishedCompact",
+  ],
+  long: failpointNames.filter((name) => name.startsWith("compact")),
+});
 
 test("a member that crashes while writing, sending or flushing loses nothing", async () => {
   await withCluster(async (cluster, random) => {
-    const load = new RecordedLoad({ members: () => cluster.members, random, pauseMs: 3 });
+    const load = new RecordedLoad({ members: () => cluster.members, random, pauseMs });
     try {
-      for (const name of forThisRun(
-        whileWriting,
-        "raftBeforeSave",
-        "walAfterSync",
-        "beforeCommit",
-      )) {
-        await crashAt(name, random.pick(cluster.members));
-      }
+      for (const name of whileWriting) await crashAt(name, random.pick(cluster.members));
       await crashAt("raftBeforeLeaderSend", await cluster.leader());
       await crashAt("raftBeforeFollowerSend", await cluster.follower());
     } finally {
@@ -56,11 +66,7 @@ test("a member that crashes while writing, sending or flushing loses nothing", a
 
 test("a member that crashes while installing a snapshot catches up after a restart", async () => {
   await withCluster(async (cluster) => {
-    for (const name of forThisRun(
-      whileInstallingSnapshot,
-      "raftBeforeSaveSnap",
-      "raftBeforeApplySnap",
-    )) {
+    for (const name of whileInstallingSnapshot) {
       const follower = await cluster.follower();
       // A leader that still retains its log for the previous round's catch-up sends entries instead of a snapshot.
       // The follower then serves without reaching the failpoint, and the round is repeated.
@@ -79,7 +85,7 @@ test("a member that crashes while installing a snapshot catches up after a resta
 
 test("a member that crashes during a compaction finishes it after a restart", async () => {
   await withCluster(async (cluster, random) => {
-    for (const name of forThisRun(whileCompacting, "compactBeforeSetFinishedCompact")) {
+    for (const name of whileCompacting) {
       const leader = await cluster.leader();
       await write(leader, 300);
       const { header } = await leader.client.call<{ header: { revision: number } }>("range", {
@@ -97,7 +103,7 @@ test("a member that crashes during a compaction finishes it after a restart", as
 
 test("a member that crashes during a defragmentation under load loses nothing", async () => {
   await withCluster(async (cluster, random) => {
-    const load = new RecordedLoad({ members: () => cluster.members, random, pauseMs: 3 });
+    const load = new RecordedLoad({ members: () => cluster.members, random, pauseMs });
     try {
       for (const name of ["defragBeforeCopy", "defragBeforeRename"] as const) {
         const member = random.pick(cluster.members);

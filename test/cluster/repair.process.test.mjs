@@ -93,13 +93,16 @@ const losses = [
     (dataDir) => rmSync(dataDir, { recursive: true }),
     ["--rejoin"],
   ],
+  ["an old copy of its directory", (dataDir, copy) => putBack(dataDir, copy, ".")],
   ["a truncated WAL", (dataDir) => truncateWal(dataDir, 4_000)],
   ["a missing WAL", (dataDir) => rmSync(join(dataDir, "member/wal"), { recursive: true })],
   ["an outdated WAL", (dataDir, copy) => putBack(dataDir, copy, "member/wal")],
-  ["an old copy of its directory", (dataDir, copy) => putBack(dataDir, copy, ".")],
 ];
 
-for (const [name, lose, args] of losses.slice(0, byLength({ short: 2, full: losses.length }))) {
+for (const [name, lose, args] of losses.slice(
+  0,
+  byLength({ short: 2, full: 3, long: losses.length }),
+)) {
   test(`a member with ${name} waits for the other holder of its writes`, async () => {
     const cluster = await start();
     const victim = await cluster.follower();

@@ -4,7 +4,7 @@ import { readFileSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import { fullName, incrementName, numberedName } from "../../src/operations/backup/backup-names.ts";
-import { isShort } from "../support/length.ts";
+import { isLong, isShort } from "../support/length.ts";
 import { killAtEveryStep, portal } from "./kill-points.ts";
 import { createWorkspace, temporaryFolder, type Workspace } from "./workspace.ts";
 
@@ -98,11 +98,13 @@ describe.each(["a directory", "S3"])("in %s", (storage) => {
 });
 
 describe.skipIf(isShort)("a multipart upload", () => {
-  test.each([
+  const commands = [
     ["backup s3://bucket/backups", `backups/${fullName(10)}`],
     ["backup full s3://bucket/backups", `backups/${fullName(10)}`],
     ["backup full s3://bucket/a.db", "a.db"],
-  ])("of %s", async (line, key) => {
+  ] as const;
+
+  test.each(isLong ? commands : commands.slice(0, 1))("of %s", async (line, key) => {
     for (let i = 0; i < 8; i++) await space.member.client.put(`${i}`, Buffer.alloc(1_100_000, i));
     const run = () => space.command(...line.split(" "));
     let whole: Buffer = Buffer.alloc(0);
@@ -146,6 +148,7 @@ test.each([
     isShort,
     ...space,
     minPoints,
+    stride: isLong || state === "running" ? 1 : 3,
     run,
     async afterKill() {
       if (!readFileSync(file).equals(previous)) await expectWhole();

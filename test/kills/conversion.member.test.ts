@@ -8,7 +8,7 @@ import { systemDisk } from "../../src/io/disk/disk.ts";
 import { isPlaceholder } from "../../src/store/member/snapshot/db-placeholder.ts";
 import { writeDatabase, writeLog } from "../../src/store/member/snapshot/testing/etcd-directory.ts";
 import { recover } from "../../src/store/wal/recover.ts";
-import { byLength, isShort } from "../support/length.ts";
+import { byLength, isLong, isShort } from "../support/length.ts";
 import { killAtEveryStep } from "./kill-points.ts";
 import { type Fingerprint, namesIn, serveOnce, temporaryFolder } from "./workspace.ts";
 
@@ -35,6 +35,7 @@ async function killFirstStart(minKeys: number, checkRemains?: () => Promise<void
     isShort,
     root,
     minPoints: 25,
+    stride: isLong ? 1 : 3,
     async run() {
       expected = [await serveOnce(root), layout()];
       expect(expected[0].count).toBeGreaterThanOrEqual(minKeys);

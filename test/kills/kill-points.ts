@@ -21,6 +21,8 @@ export interface KillTest {
   readonly minPoints: number;
   /** Tries only the middle state. */
   readonly isShort: boolean;
+  /** Tries only every nth state. The default is 1. */
+  readonly stride?: number;
   run(): Promise<unknown>;
   /**
    * Checks what the kill left, repeats the command and checks the result. `reset` puts the files
@@ -37,13 +39,13 @@ interface KillPoint {
 }
 
 export async function killAtEveryStep(test: KillTest): Promise<void> {
-  const { root, s3 } = test;
+  const { root, s3, stride = 1 } = test;
   const points = await recordKillPoints(test);
   expect(points.length, "the number of kill points").toBeGreaterThanOrEqual(test.minPoints);
   using _withoutSyncs = interceptDisk(root, () => {});
   const failures: string[] = [];
   for (const [index, { nextStep, tree, objects, uploads }] of points.entries()) {
-    if (test.isShort && index !== points.length >> 1) continue;
+    if (test.isShort ? index !== points.length >> 1 : index % stride !== 0) continue;
     const reset = () => writeTree(root, tree);
     reset();
     if (s3) Object.assign(s3, { objects: new Map(objects), uploads: copyUploads(uploads) });

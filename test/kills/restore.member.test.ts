@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
-import { byLength, isShort } from "../support/length.ts";
+import { byLength, isLong, isShort } from "../support/length.ts";
 import { type FileTree, isSameTree, readTree } from "./file-tree.ts";
 import { killAtEveryStep, portal } from "./kill-points.ts";
 import {
@@ -84,6 +84,8 @@ test.each(byLength({ short: variants.slice(0, 1), full: variants, long: allVaria
       isShort,
       ...space,
       minPoints: 30,
+      // The sources share most steps, so a full-length run tries all of them for one source only.
+      stride: isLong || source === "a directory" ? 1 : 5,
       async run() {
         await portal(...words);
         names = space.names();

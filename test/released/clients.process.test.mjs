@@ -36,10 +36,7 @@ const require = createRequire(import.meta.url);
 const hasHistory = Object.values(commits).every(
   (commit) => spawnSync("git", ["cat-file", "-e", commit], { cwd: root }).status === 0,
 );
-const seeds = Array.from(
-  { length: byLength({ short: 3, full: 15, long: 200 }) },
-  (_, at) => at + 1,
-);
+const seeds = Array.from({ length: byLength({ short: 3, full: 5, long: 200 }) }, (_, at) => at + 1);
 const adapters = ["keyv", "unstorage", "express-session", "express-rate-limit"];
 
 function buildReleased(folder, commit) {
