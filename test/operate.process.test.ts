@@ -10,7 +10,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, test } from "vitest";
+import { describe, type ExpectStatic, expect, test } from "vitest";
 import { generatedValues, isAsDocumented, type Step, stepsOf } from "./support/manual-page.ts";
 import { ManualShell } from "./support/manual-shell.ts";
 
@@ -153,7 +153,22 @@ test("every scenario belongs to a page with tested blocks", () => {
   expect(pages).toEqual(expect.arrayContaining(Object.keys(scenarios)));
 });
 
-test.for(pages)("the commands in %s work as documented", { timeout: 3_600_000 }, async (page) => {
+/** These pages spend most of their time waiting, so they run beside the others. */
+const slowPages = ["start/quickstart.md", "operate/troubleshooting.md"];
+const groups = [
+  ...slowPages.map((page) => ({ title: "a page that mostly waits", members: [page] })),
+  { title: "the other pages", members: pages.filter((page) => !slowPages.includes(page)) },
+];
+
+describe.concurrent.for(groups)("$title", ({ members }) => {
+  test.for(members)(
+    "the commands in %s work as documented",
+    { concurrent: false, timeout: 3_600_000 },
+    (page, { expect }) => runPage(page, expect),
+  );
+});
+
+async function runPage(page: string, expect: ExpectStatic): Promise<void> {
   const { setUp = member, before = [], finish = "" } = scenarios[page] ?? {};
   const hooks = [...before];
   const copied = new Map<string, string>();
@@ -163,17 +178,22 @@ test.for(pages)("the commands in %s work as documented", { timeout: 3_600_000 },
     for (const step of stepsOf(read(page))) {
       if (hooks[0] && step.command.includes(hooks[0][0]))
         await runScript(shell, hooks.shift()?.[1] ?? "");
-      await runStep(shell, step, copied);
+      await runStep(shell, step, copied, expect);
     }
     expect(hooks, "scripts whose command is not on the page").toEqual([]);
     await runScript(shell, finish);
   } finally {
     shell.close();
   }
-});
+}
 
 /** `copied` maps the IDs and tokens on the page to those that earlier commands printed. */
-async function runStep(shell: ManualShell, step: Step, copied: Map<string, string>): Promise<void> {
+async function runStep(
+  shell: ManualShell,
+  step: Step,
+  copied: Map<string, string>,
+  expect: ExpectStatic,
+): Promise<void> {
   const { expected } = step;
   let { command } = step;
   for (const [documented, actual] of copied) command = command.replaceAll(documented, actual);

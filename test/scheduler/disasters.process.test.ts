@@ -50,8 +50,9 @@ const lockingScript = [
 ].join("\n");
 
 async function create(taskName: string, count: number, more: object = {}): Promise<WorkerView> {
-  const spec = { run: { shell: lockingScript }, environment: { MARKS: marks }, ...more };
-  await scheduler.call("POST", "/manage/create", { taskName, count, ...spec });
+  const spec = { run: { shell: lockingScript }, environment: { MARKS: marks } };
+  const update = { healthyMs: 300 };
+  await scheduler.call("POST", "/manage/create", { taskName, count, ...spec, update, ...more });
   return scheduler.running(taskName);
 }
 

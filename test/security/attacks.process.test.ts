@@ -22,6 +22,23 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 /**
+ * The server closes unfinished requests only after a minute, which passes while the other tests
+ * run. These have a server of their own, so that no attack can make it close them sooner.
+ */
+let unfinished: ReturnType<typeof openSocket>[];
+beforeAll(async () => {
+  if (isShort) return;
+  const quiet = await startPortal();
+  const beginnings = ["GET /health HTTP/1.1\r\nx-a: ", "", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"];
+  unfinished = beginnings.map((text) => {
+    const connection = openSocket(quiet.port);
+    connection.socket.write(text);
+    return connection;
+  });
+  return () => quiet.stop();
+});
+
+/**
  * Runs the attack beside a legitimate client, checks that client's latency and the server's memory,
  * and resolves to the attack's result.
  */
@@ -74,15 +91,6 @@ test("slow HTTP/1.1 headers, slow bodies and idle connections do not block other
     }
     for (const { socket } of sockets) socket.destroy();
   });
-});
-
-test.skipIf(isShort)("connections that never finish a request are eventually closed", async () => {
-  const slow = openSocket(server.port);
-  slow.socket.write("GET /health HTTP/1.1\r\nx-a: ");
-  const silent = openSocket(server.port);
-  const half = openSocket(server.port);
-  half.socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-  await Promise.all([silent.closed, half.closed, slow.closed]);
 });
 
 test("oversized headers are rejected", async () => {
@@ -273,4 +281,8 @@ test("a flood of lease grants does not block other clients", async () => {
     }
   });
   client.close();
+});
+
+test.skipIf(isShort)("connections that never finish a request are eventually closed", async () => {
+  await Promise.all(unfinished.map(({ closed }) => closed));
 });
