@@ -16,7 +16,7 @@ type Call = (disk: TreeDisk) => unknown;
 
 /** The in-memory disk models a root process on Linux. */
 const isModelled = process.platform === "linux" && process.getuid?.() === 0;
-const maxSeeds = byLength({ short: 8, full: 25 });
+const maxSeeds = byLength({ short: 8, full: 12, long: 25 });
 const callsPerSeed = 150;
 
 function temporaryRoot(): string {

@@ -16,7 +16,10 @@ export function byLength<Value>(values: { short: Value; full: Value; long?: Valu
   return length === "long" ? (values.long ?? values.full) : values.full;
 }
 
-/** Returns how many of a randomized test's `runs` to perform. A short run performs a tenth. */
+/**
+ * Returns how many of a randomized test's `runs` to perform. A short run performs a tenth, and a
+ * full-length run a third.
+ */
 export function scaled(runs: number): number {
-  return isShort ? Math.ceil(runs / 10) : runs;
+  return Math.ceil(runs / byLength({ short: 10, full: 3, long: 1 }));
 }

@@ -8,7 +8,7 @@ import { changesAdmission, footprintOf } from "./footprint.ts";
 import { Spans } from "./spans.ts";
 import { keysOf, Scenario } from "./testing/scenario.ts";
 
-const seeds = Array.from({ length: byLength({ short: 4, full: 60, long: 1000 }) }, (_, i) => i + 1);
+const seeds = Array.from({ length: byLength({ short: 4, full: 20, long: 1000 }) }, (_, i) => i + 1);
 
 test.each(seeds)("every key is right or listed (seed %i)", async (seed) => {
   const scenario = new Scenario(seed);

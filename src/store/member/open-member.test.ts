@@ -152,7 +152,7 @@ const situations: Record<string, (process: Process) => Promise<unknown>> = {
     await process.run("a");
     await convertToEtcd(process);
   },
-  // This one has hundreds of operations, which copy-lmdb.test.ts fails in every run.
+  // This one has hundreds of operations, a sample of which copy-lmdb.test.ts fails in every run.
   ...byLength({ short: {}, full: {}, long: { "a conversion of format 1": copyFormatOne } }),
 };
 
@@ -160,7 +160,7 @@ test.each(Object.entries(situations))("%s can fail at any disk operation", async
   const prepared = new Process();
   await prepare(prepared);
   const keys = await (await prepared.copy()).run();
-  const stride = byLength({ short: 11, full: 1 });
+  const stride = byLength({ short: 11, full: 4, long: 1 });
   for (let at = 0, isReached = true; isReached; at += stride) {
     // A disk that stays broken makes the cleanup fail too.
     for (const count of [1, Number.POSITIVE_INFINITY]) {

@@ -242,7 +242,7 @@ function decode(bytes: Uint8Array) {
   return { ...kv, key: text(kv.key), value: text(kv.value) };
 }
 
-const length = Number(process.env.STORE_RUNS ?? byLength({ short: 2, full: 30 }));
+const length = Number(process.env.STORE_RUNS ?? byLength({ short: 2, full: 10, long: 30 }));
 
 test.each(Array.from({ length }, (_, seed) => seed))(
   "matches the model under any interleaving of steps, seed %i",

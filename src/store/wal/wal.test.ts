@@ -106,7 +106,7 @@ test("concurrent appends keep their order, and later entries replace earlier one
 });
 
 test("recovers all acknowledged entries in order after a power loss at any write", async () => {
-  for (let seed = 0; seed < byLength({ short: 37, full: 150 }); seed++) {
+  for (let seed = 0; seed < byLength({ short: 37, full: 74, long: 150 }); seed++) {
     const disk = new MemoryDisk(seed);
     const random = new Random(seed + 1000);
     const log: WalEntry[] = [];

@@ -152,7 +152,7 @@ test.each([
 ] as const)(
   "serves nothing wrong with any %s block after %s writes",
   async (harm, tail, number) => {
-    const stride = byLength({ short: 29, full: harm === "flipped" ? 2 : 5, long: 1 });
+    const stride = byLength({ short: 29, full: harm === "flipped" ? 5 : 11, long: 1 });
     const blocks = (await populated()).blocks();
     for (const block of blocks.filter((_, at) => at % stride === (number * 4) % stride)) {
       const [world, twin] = [await populated(), await populated()];

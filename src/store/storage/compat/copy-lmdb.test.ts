@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import { expect, test } from "vitest";
-import { scaled } from "../../../../test/support/length.ts";
+import { byLength, scaled } from "../../../../test/support/length.ts";
 import { Random } from "../../../base/random.ts";
 import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
@@ -50,8 +50,9 @@ test("converts every row, and leaves the directory unchanged if nothing is commi
 });
 
 test("loses nothing if the power fails at any step of the conversion", async () => {
+  const stride = byLength({ short: 3, full: 3, long: 1 });
   let steps = 0;
-  for (let isDone = false; !isDone; steps++) {
+  for (let isDone = false; !isDone; steps += stride) {
     const disk = await diskWith(released, steps);
     let left = steps;
     disk.fault = (_, path) => (left-- > 0 ? undefined : systemError("EIO", path));

@@ -99,7 +99,7 @@ async function contentsOf(store: Store) {
   return { ranges: JSON.stringify(ranges), hash: store.hashKv(0), stored: store.hash() };
 }
 
-test.each(Array.from({ length: byLength({ short: 4, full: 24 }) }, (_, seed) => seed))(
+test.each(Array.from({ length: byLength({ short: 4, full: 8, long: 24 }) }, (_, seed) => seed))(
   "rebuilds the exact state at any stage of a compaction (seed %i)",
   async (seed) => {
     const random = new Random(seed);
@@ -119,7 +119,7 @@ test.each(Array.from({ length: byLength({ short: 4, full: 24 }) }, (_, seed) => 
 
 test("without a peer, omits only the unreadable changes that the compaction removes", async () => {
   const outcomes = { exact: 0, refused: 0 };
-  for (let seed = 0; seed < byLength({ short: 6, full: 20 }); seed++) {
+  for (let seed = 0; seed < byLength({ short: 6, full: 10, long: 20 }); seed++) {
     const random = new Random(seed);
     const commands = drawCommands(random).slice(0, random.between(100, 150));
     const own = await createMember(random, commands, random.pick([0, 0, 0.95, 0.99]));

@@ -1,7 +1,7 @@
 // Damages a small WAL in every way, and checks that whatever is lost is covered by a doubt.
 
 import { expect, test } from "vitest";
-import { isShort } from "../../../../../test/support/length.ts";
+import { byLength } from "../../../../../test/support/length.ts";
 import { ManualClock } from "../../../../io/testing/manual-clock.ts";
 import { MemoryDisk, systemError } from "../../../../io/testing/memory-disk.ts";
 import { describeDamage } from "../../../../wire/repair-report.ts";
@@ -66,7 +66,7 @@ const usedBytes = (bytes: Buffer) =>
 test.each([
   [
     "a flipped bit",
-    isShort ? 37 : 3,
+    byLength({ short: 37, full: 11, long: 3 }),
     (bytes: Buffer, at: number) =>
       bytes.fill((bytes[at] as number) ^ (1 << ((at >> 3) % 8)), at, at + 1),
   ],
@@ -81,7 +81,11 @@ test.each([
     512,
     (bytes: Buffer, at: number) => bytes.fill("junk", at, Math.min(bytes.length, at + 512)),
   ],
-  ["a truncation", isShort ? 104 : 4, (bytes: Buffer, at: number) => bytes.subarray(0, at)],
+  [
+    "a truncation",
+    byLength({ short: 104, full: 20, long: 4 }),
+    (bytes: Buffer, at: number) => bytes.subarray(0, at),
+  ],
 ])(
   "%s anywhere leaves the whole log or a doubt that covers it",
   async (_, step, damage) => {
