@@ -1,5 +1,5 @@
 // Checks what a member answers before it knows the cluster's users and permissions, for every
-// request that it has a handler for. test/interop/starting.mjs compares the same results with etcd's.
+// request that it has a handler for. test/interop/starting/ compares the same results with etcd's.
 
 import { expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../support/cluster.mjs";

@@ -1,14 +1,12 @@
 // Checks that Portal's JSON web tokens interoperate with a real etcd's. With the same key, each
 // server must accept the other's tokens for every signing method, and both must reject altered
 // tokens.
+
 import { generateKeyPairSync, randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { writeFileSync } from "node:fs";
+import { expect, onTestFinished, test } from "vitest";
 import { connect } from "../support/etcd-client.mjs";
-import { startEtcd, startPortal } from "../support/servers.mjs";
-import { binary } from "./binaries.mjs";
+import { cheapPasswords, serverKinds, startServerForTest, temporaryPaths } from "./fixtures.mjs";
 
 const bytes = (text) => Buffer.from(text);
 
@@ -27,20 +25,15 @@ const keys = {
   HS512: undefined,
 };
 
-let folder;
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "portal-jwt-"));
-});
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const newPath = temporaryPaths("jwt");
 
 test.each(Object.keys(keys))("%s: Portal and etcd accept each other's tokens", async (method) => {
-  const args = ["--bcrypt-cost=4", `--auth-token=${authToken(method, keys[method])}`];
-  const servers = await Promise.all([
-    startEtcd({ binary: binary("etcd"), args }),
-    startPortal({ args }),
-  ]);
-  onTestFinished(() => Promise.all(servers.map((server) => server.stop())));
+  const args = [cheapPasswords, `--auth-token=${authToken(method, keys[method])}`];
+  const servers = await Promise.all(serverKinds.map((kind) => startServerForTest(kind, { args })));
   const clients = servers.map(({ endpoint }) => connect(endpoint));
+  onTestFinished(() => {
+    for (const client of clients) client.close();
+  });
   await Promise.all(clients.map(enable));
   const tokens = await Promise.all(clients.map((client) => logIn(client)));
   for (const token of tokens) {
@@ -50,7 +43,7 @@ test.each(Object.keys(keys))("%s: Portal and etcd accept each other's tokens", a
 });
 
 function file(name, content) {
-  const path = join(folder, name);
+  const path = newPath(name);
   writeFileSync(path, content);
   return path;
 }

@@ -6,10 +6,12 @@ import * as rpc from "../../dist/src/wire/generated/rpc.js";
 /** A timeout that only a hang exceeds, even on a busy machine. */
 const patienceMs = 120_000;
 /**
- * The interop suites run outside vitest and use a short timeout before they retry, because etcd
- * leaves a dropped call pending until its deadline.
+ * etcd leaves a dropped call pending until its deadline, so the interop suites set a short timeout
+ * and retry. Programs that run outside Vitest do the same.
  */
-const callTimeoutMs = process.env.VITEST ? patienceMs : 10_000;
+const callTimeoutMs = Number(
+  process.env.PORTAL_TEST_CALL_TIMEOUT_MS ?? (process.env.VITEST ? patienceMs : 10_000),
+);
 
 const services = {};
 for (const definition of Object.values(rpc)) {

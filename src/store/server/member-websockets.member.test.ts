@@ -1,4 +1,4 @@
-// Tests the WebSockets of the JSON gateway over real sockets. test/interop/gateway.mjs compares their
+// Tests the WebSockets of the JSON gateway over real sockets. test/interop/gateway/ compares their
 // messages with etcd's, and test/cluster/starting-member.process.test.ts tries them during a start.
 
 import { on, once } from "node:events";

@@ -1,4 +1,4 @@
-// The requests that gateway.mjs sends to both servers, in order. They cover every method, the
+// The requests that gateway.test.mjs sends to both servers, in order. They cover every method, the
 // alternative JSON spellings that clients use, and invalid input. A body may be a function of
 // values kept from earlier responses.
 import { httpCases } from "./gateway-http-cases.mjs";

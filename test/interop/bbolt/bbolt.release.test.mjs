@@ -1,0 +1,5 @@
+// Repeats the random files of bbolt.test.mjs with more seeds.
+import { firstSeed } from "../../support/length.ts";
+import { testRandomFiles } from "./random-files.mjs";
+
+testRandomFiles(firstSeed + 10, 30);

@@ -1,0 +1,286 @@
+// Starts Portal on a real etcd's data directory, as after an operator has replaced only the binary.
+// The cases cover a clean stop, kill -9, a WAL that is ahead of the database, and a directory that
+// etcdutl restored.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { test } from "vitest";
+import { startCluster } from "../support/cluster.mjs";
+import { ctl, putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
+import { connect } from "../support/etcd-client.mjs";
+import { freePorts } from "../support/free-ports.mjs";
+import { ServerStartError, startEtcd, startPortal } from "../support/servers.mjs";
+import { retry } from "../support/until.mjs";
+import { binary } from "./binaries.mjs";
+import { temporaryPaths } from "./fixtures.mjs";
+
+const newPath = temporaryPaths("takeover");
+const command = [fileURLToPath(new URL("../../bin/etcd", import.meta.url))];
+const portal = fileURLToPath(new URL("../../bin/portal", import.meta.url));
+
+test("takes over after a clean stop", () => takeOver((server) => server.terminate()));
+
+test("takes over after kill -9", () => takeOver((server) => server.kill()));
+
+test("takes over when the WAL is ahead of the database", () =>
+  takeOver((server) => server.kill(), ["--snapshot-count=50", "--backend-batch-interval=10s"]));
+
+test("takes over a directory that etcdutl restored", () => restored({ hasServed: false }));
+
+test("takes over a restored directory that etcd has already served", () =>
+  restored({ hasServed: true }));
+
+test("with --bbolt-on-stop, etcd and Portal take turns on a directory", async () => {
+  const location = await newLocation();
+  const args = ["--snapshot-count=50"];
+  // With ETCD_VERIFY, etcd checks the database against the log at its start and its stop.
+  const env = { ETCD_BBOLT_ON_STOP: "true", ETCD_VERIFY: "all" };
+  const start = {
+    portal: () => startPortal({ ...location, command, args, env }),
+    etcd: () => startEtcd({ ...location, binary: binary("etcd"), args, env }),
+  };
+  let wanted;
+  for (const [kind, end] of [
+    ["portal", "terminate"],
+    ["etcd", "terminate"],
+    ["portal", "kill"],
+    ["portal", "terminate"],
+    ["portal", "terminate"],
+    ["etcd", "kill"],
+    ["portal", "terminate"],
+  ]) {
+    const server = await start[kind]();
+    try {
+      if (wanted) assert.deepEqual([kind, await stateOf(server.endpoint)], [kind, wanted]);
+      else await load(server.endpoint);
+      ctl(binary("etcdctl"), server.endpoint, "put", "turn", kind);
+      wanted = await stateOf(server.endpoint);
+    } finally {
+      await server[end]();
+    }
+    if (kind === "etcd") continue;
+    const words = ["snapshot", "status", join(location.dataDir, "member/snap/db"), "-w", "json"];
+    const { status, stdout } = spawnSync(binary("etcdutl"), words, { encoding: "utf8" });
+    assert.deepEqual(
+      status === 0 && JSON.parse(stdout).revision,
+      end === "terminate" && wanted.revision,
+    );
+  }
+});
+
+test("with --bbolt-on-stop, a cluster returns to etcd one member at a time", async () => {
+  const kinds = ["portal", "portal", "portal"];
+  const cluster = await startCluster({
+    kinds,
+    etcdBinary: binary("etcd"),
+    env: { ETCD_BBOLT_ON_STOP: "true" },
+  });
+  try {
+    let writes = 0;
+    for (const kind of ["etcd", "portal"]) {
+      for (const member of cluster.members) {
+        await member.terminate();
+        await member.start({ kind });
+        const key = Buffer.from(`key${writes++}`);
+        await retry(() => member.client.call("put", { key, value: key }));
+      }
+      const all = { key: Buffer.from("key"), rangeEnd: Buffer.from("kez") };
+      const hashes = new Set();
+      for (const { client } of cluster.members) {
+        assert.deepEqual(Number((await retry(() => client.call("range", all))).count), writes);
+        hashes.add((await client.call("hashKV", { revision: 0 })).hash);
+      }
+      assert.deepEqual(hashes.size, 1);
+    }
+  } finally {
+    await cluster.stop();
+  }
+});
+
+test("rejects a directory without a WAL", async () => {
+  const location = await newLocation();
+  const etcd = await startEtcd({ ...location, binary: binary("etcd") });
+  await etcd.terminate();
+  await etcd.stop();
+  rmSync(join(location.dataDir, "member/wal"), { recursive: true });
+  await assert.rejects(
+    onPortal(location, () => {}),
+    ServerStartError,
+  );
+  assert.deepEqual(existsSync(join(location.dataDir, "member/snap/db")), true);
+});
+
+test("etcd and etcdutl cannot change Portal's directory", async () => {
+  const location = await newLocation();
+  const other = await newLocation();
+  const placeholder = join(location.dataDir, "member/snap/db");
+  const dataDir = `--data-dir=${location.dataDir}`;
+  const attempts = [
+    [
+      "etcd",
+      dataDir,
+      `--listen-client-urls=http://127.0.0.1:${other.port}`,
+      `--advertise-client-urls=http://127.0.0.1:${other.port}`,
+      `--listen-peer-urls=http://127.0.0.1:${other.peerPort}`,
+    ],
+    ["etcdutl", "defrag", dataDir],
+    ["etcdutl", "migrate", dataDir, "--target-version=3.6", "--force"],
+    ["etcdutl", "hashkv", placeholder],
+    ["etcdutl", "snapshot", "status", placeholder],
+    [
+      "etcdutl",
+      "snapshot",
+      "restore",
+      placeholder,
+      "--skip-hash-check",
+      `--data-dir=${other.dataDir}`,
+    ],
+  ];
+  const tryAll = (files, { mayWait = false } = {}) => {
+    const before = files().map((file) => [file, sha256Of(file)]);
+    for (const [name, ...args] of attempts) {
+      rmSync(other.dataDir, { recursive: true, force: true });
+      const options = { stdio: "ignore", timeout: mayWait ? 2_000 : 60_000, killSignal: "SIGKILL" };
+      const { status, error } = spawnSync(binary(name), args, options);
+      const isKeptOut = status > 0 || (mayWait && error?.code === "ETIMEDOUT");
+      assert.deepEqual([name, args[0], isKeptOut], [name, args[0], true]);
+    }
+    assert.deepEqual(
+      files().map((file) => [file, sha256Of(file)]),
+      before,
+    );
+  };
+  let wanted;
+  await onPortal(location, async (endpoint) => {
+    await load(endpoint);
+    wanted = await stateOf(endpoint);
+    // A running member locks the file, as etcd does, and bbolt waits for that lock.
+    tryAll(() => [placeholder], { mayWait: true });
+  });
+  tryAll(() =>
+    readdirSync(location.dataDir, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map((entry) => join(entry.parentPath, entry.name)),
+  );
+  await onPortal(location, async (endpoint) => assert.deepEqual(await stateOf(endpoint), wanted));
+});
+
+test("restores from the directory of a killed etcd, but not of a running one", async () => {
+  const [location, next] = [await newLocation(), await newLocation()];
+  const args = ["--backend-batch-interval=10s"];
+  const etcd = await startEtcd({ ...location, binary: binary("etcd"), args });
+  const words = ["snapshot", "restore", location.dataDir, `--data-dir=${next.dataDir}`];
+  const restore = () => spawnSync(portal, words, { encoding: "utf8" });
+  let wanted;
+  try {
+    await load(etcd.endpoint);
+    wanted = await stateOf(etcd.endpoint);
+    assert.deepEqual(restore().stderr.includes("a running member"), true);
+    await etcd.kill();
+  } finally {
+    await etcd.stop();
+  }
+  assert.deepEqual(restore().stderr, "");
+  const data = ({ members, ...rest }) => rest;
+  await onPortal(next, async (endpoint) =>
+    assert.deepEqual(data(await stateOf(endpoint)), data(wanted)),
+  );
+});
+
+async function takeOver(end, args = []) {
+  const location = await newLocation();
+  const etcd = await startEtcd({ ...location, binary: binary("etcd"), args });
+  let wanted;
+  try {
+    await load(etcd.endpoint);
+    wanted = await stateOf(etcd.endpoint);
+    await end(etcd);
+  } finally {
+    await etcd.stop();
+  }
+  for (const again of [false, true]) {
+    await onPortal(location, async (endpoint) => {
+      assert.deepEqual(await stateOf(endpoint), wanted);
+      if (again) return;
+      const key = Buffer.from("afterwards");
+      const client = connect(endpoint);
+      const { header } = await client.call("put", { key, value: key });
+      client.close();
+      assert.deepEqual(Number(header.revision), wanted.revision + 1);
+      wanted = await stateOf(endpoint);
+    });
+  }
+  assert.deepEqual(existsSync(join(location.dataDir, "member/snap/db.adopted")), true);
+}
+
+async function restored({ hasServed }) {
+  const file = newPath("backup.db");
+  const location = await newLocation();
+  const etcd = await startEtcd({ ...location, binary: binary("etcd") });
+  let wanted;
+  try {
+    await load(etcd.endpoint);
+    wanted = await stateOf(etcd.endpoint);
+    ctl(binary("etcdctl"), etcd.endpoint, "snapshot", "save", file);
+  } finally {
+    await etcd.stop();
+  }
+  const next = await newLocation();
+  rmSync(next.dataDir, { recursive: true, force: true });
+  const args = ["snapshot", "restore", file, `--data-dir=${next.dataDir}`];
+  execFileSync(binary("etcdutl"), args, { stdio: "ignore" });
+  if (hasServed) {
+    const second = await startEtcd({ ...next, binary: binary("etcd") });
+    await second.terminate();
+    await second.stop();
+  }
+  // A restore creates a new cluster with a new member, so ignore the member list.
+  const data = ({ members, ...rest }) => rest;
+  await onPortal(next, async (endpoint) =>
+    assert.deepEqual(data(await stateOf(endpoint)), data(wanted)),
+  );
+}
+
+function sha256Of(file) {
+  return createHash("sha256").update(readFileSync(file)).digest("hex");
+}
+
+async function load(endpoint) {
+  const client = connect(endpoint);
+  await putLoad(client, { keys: 1_000 });
+  client.close();
+  putUsers(binary("etcdctl"), endpoint);
+}
+
+async function stateOf(endpoint) {
+  const client = connect(endpoint);
+  try {
+    const { hash, compactRevision, hashRevision } = await client.call("hashKV", { revision: 0 });
+    const { leases } = await client.call("leaseLeases", {});
+    const ids = leases.map(({ ID }) => String(ID)).sort();
+    const ask = (...args) => ctl(binary("etcdctl"), endpoint, ...args);
+    const users = `${ask("user", "list")}${ask("role", "get", "reader")}`;
+    const members = ask("member", "list");
+    return { hash, compactRevision, revision: Number(hashRevision), ids, users, members };
+  } finally {
+    client.close();
+  }
+}
+
+async function newLocation() {
+  const [port, peerPort] = await freePorts(2);
+  return { dataDir: newPath("data"), port, peerPort };
+}
+
+async function onPortal(location, use) {
+  const server = await startPortal({ ...location, command });
+  try {
+    await use(server.endpoint);
+  } finally {
+    await server.stop();
+  }
+}
