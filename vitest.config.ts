@@ -96,7 +96,7 @@ export default defineConfig(async ({ mode }) => {
       // Tests spend about half of their time waiting, so use more workers than cores.
       maxWorkers: Math.min(10, availableParallelism() + 2),
       sequence: { sequencer: LongestFirst },
-      reporters: [mode === "quick" ? "dot" : "default"],
+      reporters: [mode === "quick" ? "dot" : "default", "./tools/test/totals-reporter.mjs"],
       teardownTimeout: patience.timeout,
       slowTestThreshold: 3_000,
     },

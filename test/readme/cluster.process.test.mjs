@@ -1,0 +1,70 @@
+// Checks the README's two promises about a cluster on three real processes, whose clients must see a
+// linearizable history throughout. test/cluster has the variations.
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { checkHistory } from "../support/check-history.mjs";
+import { startCluster } from "../support/cluster.mjs";
+import { flipBit, spotIn } from "../support/damage.mjs";
+import { RecordedLoad } from "../support/recorded-load.mjs";
+import { assertWhole, flush, readRepairs, revealDamage } from "../support/repair.mjs";
+import { Seeded } from "../support/seeded.mjs";
+
+/** A follower waits at least this long before it suspects a leader that is only silent. */
+const electionMs = 50_000;
+const random = new Seeded(1);
+
+let cluster;
+beforeEach(async () => {
+  cluster = await startCluster({
+    kinds: ["portal", "portal", "portal"],
+    hasProxies: false,
+    // Without flushes, no compaction removes the damage.
+    args: [`--election-timeout=${electionMs}`, "--backend-batch-interval=1h"],
+  });
+});
+afterEach(() => cluster?.stop());
+
+test("a member repairs a damaged file from its peers, without an operator", async () => {
+  const member = await cluster.follower();
+  await underLoad(async () => {
+    await flush(member);
+    flipBit(spotIn.table(member.dataDir, random));
+    await revealDamage(member);
+    await expect
+      .poll(() => readRepairs(member))
+      .toMatchObject({ damages: [], repaired: { database: 1 } });
+  });
+});
+
+test("after a kill of the leader, writes resume without an election timeout, and none is lost", async () => {
+  const leader = await cluster.leader();
+  await underLoad(async (moreWrites) => {
+    await leader.kill();
+    expect(await cluster.leader(electionMs / 2)).not.toBe(leader);
+    await moreWrites();
+    await leader.start();
+  });
+});
+
+/** Causes a fault between acknowledged writes, and checks what the clients saw. */
+async function underLoad(causeFault) {
+  const load = new RecordedLoad({
+    members: () => cluster.running,
+    random,
+    clients: 4,
+    pauseMs: 10,
+  });
+  const moreWrites = () => {
+    const goal = load.acknowledgedWrites + 20;
+    return expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(goal);
+  };
+  try {
+    await moreWrites();
+    await causeFault(moreWrites);
+    await moreWrites();
+  } catch (error) {
+    await load.stop();
+    throw error;
+  }
+  expect((await checkHistory(cluster, await load.stop())).problems).toEqual([]);
+  await assertWhole(cluster);
+}

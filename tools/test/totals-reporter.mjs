@@ -1,0 +1,24 @@
+// A Vitest reporter that adds to the built-in summary: the slowest files, the tests that
+// passed only when they were retried, and the line of totals that the scripts in .ci add up.
+
+const slowFileMs = 30_000;
+
+export default class TotalsReporter {
+  onTestRunEnd(modules, unhandledErrors) {
+    const slowFiles = modules
+      .map((module) => ({ name: module.relativeModuleId, ms: module.diagnostic().duration }))
+      .filter(({ ms }) => ms > slowFileMs)
+      .sort((a, b) => b.ms - a.ms);
+    for (const { name, ms } of slowFiles) console.log(`slow: ${Math.round(ms / 1000)} s ${name}`);
+
+    const tests = (state) => modules.flatMap((module) => [...module.children.allTests(state)]);
+    const passed = tests("passed");
+    for (const { module, fullName } of passed.filter((test) => test.diagnostic().flaky))
+      console.log(`passed on a retry: ${module.relativeModuleId} > ${fullName}`);
+
+    // A file that does not load, or whose hook fails, has no failed test.
+    const suites = modules.flatMap((module) => [module, ...module.children.allSuites()]);
+    const otherErrors = [...suites.flatMap((suite) => suite.errors()), ...unhandledErrors];
+    console.log(`${passed.length} passed, ${tests("failed").length + otherErrors.length} failed`);
+  }
+}
