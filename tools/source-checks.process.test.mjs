@@ -1,17 +1,15 @@
-// Runs the static checks as tests. The build checks the types of the product itself.
+// Runs the static checks of `npm test`. The build checks the types of the product itself, and
+// test-types.process.test.mjs those of the tests.
 import { expect, test } from "vitest";
 import { run, toolCommand } from "./support.mjs";
 
-function tsc(project, name) {
-  const cache = ["--incremental", "--tsBuildInfoFile", `node_modules/.cache/portal/${name}.json`];
-  return toolCommand("tsc", "--noEmit", "-p", project, ...cache);
-}
-
 test.for([
-  ["the files follow the rules of `npm run tidy`", [process.execPath, "tools/tidy/tidy.mjs"]],
-  ["`npm run lint` finds nothing", toolCommand("biome", "check", "--error-on-warnings", ".")],
-  ["the dashboard's page type-checks", tsc("src/dashboard/page/tsconfig.json", "page-types")],
-  ["the tests and examples type-check", tsc("tsconfig.json", "test-types")],
+  ["the files follow the rules of tidy", [process.execPath, "tools/tidy/tidy.mjs"]],
+  ["the linter finds nothing", toolCommand("biome", "check", "--error-on-warnings", ".")],
+  [
+    "the dashboard type-checks",
+    toolCommand("tsc", "-p", "src/dashboard/page/tsconfig.json", "--noEmit"),
+  ],
 ])("%s", async ([, [program, ...words]]) => {
   const { status, output } = await run(program, words, { capture: true });
   expect(status, output).toBe(0);

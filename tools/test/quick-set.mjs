@@ -2,7 +2,10 @@
 // unit tests of the store's deterministic core. Each entry is the start of a test file's path.
 
 const promises = {
-  "A member repairs itself, and a cluster fails over at once": ["test/readme/cluster."],
+  "A member repairs itself, and a cluster survives a kill of its leader": ["test/readme/cluster."],
+  "A failover does not wait for the election timeout": [
+    "src/store/member/leadership/fast-failover.",
+  ],
   "The tour starts Portal, writes, watches and deploys": ["test/readme/tour.", "test/start."],
   "Every acknowledged write is durable": ["test/cluster/kill."],
   "The store embeds in Node, and the packed tarball runs the tour's programs": [
@@ -30,7 +33,7 @@ const promises = {
     "src/dashboard/server/key-routes.",
   ],
   "A deploy fails no request, and broken code is rolled back": ["test/scheduler/deploy.process."],
-  "A deploy token is limited to its apps": ["src/scheduler/transfer/tokens/token-routes."],
+  "A deploy token is limited to its apps": ["src/scheduler/transfer/tokens/write-rules."],
   "The libraries serve calls and cache values": [
     "src/micro/service/service.test.",
     "src/groupcache/consistency.",
