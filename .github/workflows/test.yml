@@ -1,4 +1,5 @@
-# Runs `npm test` on each operating system for every change, and `npm run test:release` every night.
+# For every change, runs `.ci/run` on Debian and the short form of the tests on each operating system.
+# Runs `npm run test:release` every night.
 name: Test
 
 on:
@@ -29,17 +30,37 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # `--affected` reads the history to find the tests that a change affects.
-          fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ matrix.node }}
           cache: npm
       # This command installs the locked packages and builds.
-      - run: npm test -- --affected
+      - run: npm test -- --mode=short
         # PowerShell would remove the "--".
         shell: bash
+
+  ci:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # The checks need Debian and root, and they create namespaces and loop devices.
+    container:
+      image: node:20-bookworm
+      options: --privileged --cgroupns=host --init
+      volumes: [/tmp]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache-dependency-path: test/interop/go/*/go.sum
+      - run: apt-get update && apt-get install --yes iproute2
+      # The checkout belongs to the runner's user, and the container runs as root.
+      - run: git config --system --add safe.directory '*'
+      - run: bash .ci/run
 
   release:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
