@@ -18,8 +18,8 @@ const alone = {
 export default [
   project("interop", { include: pathsOf("ci", false) }),
   project("interop:alone", { include: pathsOf("ci", true), ...alone }),
-  project("interop:release", { include: pathsOf("release", false) }),
-  project("interop:release-alone", { include: pathsOf("release", true), ...alone }),
+  project("interop-release", { include: pathsOf("release", false) }),
+  project("interop-release:alone", { include: pathsOf("release", true), ...alone }),
   ...Object.entries(reruns).map(([name, options]) => project(name, options)),
 ];
 

@@ -2,8 +2,8 @@
 //
 //     x.test.mjs                 interop                  runs in CI, beside other tests
 //     x.alone.test.mjs           interop:alone            runs in CI, on an idle machine
-//     x.release.test.mjs         interop:release          runs before a release, beside other tests
-//     x.release.alone.test.mjs   interop:release-alone    runs before a release, on an idle machine
+//     x.release.test.mjs         interop-release          runs before a release, beside other tests
+//     x.release.alone.test.mjs   interop-release:alone    runs before a release, on an idle machine
 //
 // A test is in this directory, or in a subdirectory if it has helpers of its own.
 import { readdirSync } from "node:fs";

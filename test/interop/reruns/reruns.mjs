@@ -13,7 +13,7 @@ export const reruns = {
     "src/client/kv/ttl-leases.member.test.ts",
     "test/store-examples.process.test.ts",
   ]),
-  "interop:release-services": onEtcd(1, [
+  "interop-release:services": onEtcd(1, [
     "test/contracts/auth.member.test.ts",
     "test/contracts/broker.member.test.ts",
     "test/contracts/events.member.test.ts",
@@ -21,12 +21,12 @@ export const reruns = {
     "test/contracts/store.member.test.ts",
     "test/contracts/sync.member.test.ts",
   ]),
-  "interop:release-scheduler": onEtcd(3, [
+  "interop-release:scheduler": onEtcd(3, [
     "test/contracts/scheduler-store.member.test.ts",
     "test/scheduler/disasters.process.test.ts",
   ]),
   // The dashboard's other tests need no store, or need Portal's flags.
-  "interop:release-dashboard": onEtcd(3, [
+  "interop-release:dashboard": onEtcd(3, [
     "src/dashboard/server/cluster-routes.member.test.ts",
     "src/dashboard/server/copy-keys.member.test.ts",
     "src/dashboard/server/key-routes.member.test.ts",
@@ -36,19 +36,19 @@ export const reruns = {
     "test/dashboard/key-browser.process.test.ts",
   ]),
   // The last test of each of these files enables authentication.
-  "interop:release-dashboard-users": {
+  "interop-release:dashboard-users": {
     ...onEtcd(3, [
       "src/dashboard/server/session-routes.member.test.ts",
       "test/dashboard/page.process.test.ts",
     ]),
     env: { PORTAL_TEST_ALONE: "1" },
   },
-  "interop:release-etcd3": {
+  "interop-release:etcd3": {
     include: ["test/interop/etcd3.test.mjs"],
     setupFiles: ["test/interop/reruns/use-grpc-js-layer.mjs"],
   },
   ...(process.env.PORTAL_TEST_LENGTH === "long" && {
-    "interop:release-caddy": {
+    "interop-release:caddy": {
       include: existing([
         "test/interop/front-door/serving.test.mjs",
         "test/interop/front-door/shared-certificates.test.mjs",
