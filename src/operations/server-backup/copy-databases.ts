@@ -44,9 +44,13 @@ export async function copyDatabases(
   let count = 0;
   await walkTree(directory, async (relative, stats, entry) => {
     if (only !== undefined && !isWithin(relative, only)) return isWithin(only, relative);
-    if (!(await isDatabase(entry, stats))) return true;
-    if (++count > maxDatabases) throw new Error(`it has more than ${maxDatabases} databases`);
     const source = join(directory, relative);
+    const needsCopy = await isDatabase(entry, stats).catch((error) => {
+      copies.failures.push(`cannot tell whether ${source} is a database: ${errorText(error)}`);
+      return false;
+    });
+    if (!needsCopy) return true;
+    if (++count > maxDatabases) throw new Error(`it has more than ${maxDatabases} databases`);
     await using _ = await temporaryFolder(scratch);
     if ((await freeBytesIn(scratch)) < stats.size * 1.2)
       throw new Error(`the disk has no room for a copy of ${source}`);

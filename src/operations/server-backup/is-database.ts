@@ -5,15 +5,19 @@ import { constants, type Stats } from "node:fs";
 import { open } from "node:fs/promises";
 
 const headerBytes = 24;
+/** These errors mean that the app has just deleted the file, or replaced it with a link or a socket. */
+const replacedCodes = ["ENOENT", "ELOOP", "ENXIO"];
 
-/** It neither follows a link nor blocks. A file that cannot be read is not a database. */
+/** It neither follows a link nor blocks. It rejects if the file exists but cannot be read. */
 export async function isDatabase(path: string, stats: Stats): Promise<boolean> {
   // A database consists of whole pages, which spares most uploads from being opened.
   if (!stats.isFile() || stats.size % 512 !== 0) return false;
   const header = Buffer.alloc(headerBytes);
   await open(path, constants.O_NOFOLLOW | constants.O_NONBLOCK)
     .then((file) => file.read(header, 0, headerBytes, 0).finally(() => file.close()))
-    .catch(() => {});
+    .catch((error) => {
+      if (!replacedCodes.includes(error.code)) throw error;
+    });
   const pageBytes = header.readUInt16BE(16) === 1 ? 65_536 : header.readUInt16BE(16);
   const hasPageSize = pageBytes >= 512 && Number.isInteger(Math.log2(pageBytes));
   const hasReadVersion = header.readUInt8(19) <= 2;
