@@ -163,7 +163,6 @@ describe("restore", () => {
     [["restore", "a", "--initial-advertise-peer-urls=x"], 128, "URL scheme must be"],
     [["restore", "a", "--initial-cluster=m1"], 128, "error setting up initial cluster"],
     [["restore", "a", "--name=m2", "--initial-cluster=m1=http://a:1"], 1, "find local name"],
-    [["restore", "/nowhere/a", "--data-dir=/nowhere/b"], 1, "no such file"],
     [["status"], 128, "requires exactly one argument"],
     [["status", "/nowhere/a"], 1, "cannot open the database file"],
     [["save"], 128, "expects one argument"],
@@ -171,6 +170,11 @@ describe("restore", () => {
     const result = await run(...argv);
     expect(result.err).toContain(message);
     expect(result.exitCode).toBe(exitCode);
+  });
+
+  test("rejects a missing file", async () => {
+    const result = await run("restore", "/nowhere/a", `--data-dir=${join(folder, "missing")}`);
+    expect(result).toMatchObject({ exitCode: 1, err: expect.stringContaining("no such file") });
   });
 
   test("rejects a damaged file or a non-empty target, and leaves nothing behind", async () => {
