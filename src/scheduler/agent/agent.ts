@@ -10,7 +10,6 @@ import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import type { PortalError } from "../../client/index.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Machine } from "../../io/runtime/machine-stats.ts";
@@ -18,7 +17,7 @@ import type { Timer } from "../../io/time/clock.ts";
 import type { PlannerLoop } from "../planner/planner-loop.ts";
 import { keys, prefixes } from "../shared/model/keys.ts";
 import type { AgentRecord } from "../shared/model/records.ts";
-import { isAuthError, Reminder, remedyFor } from "../shared/store/auth-errors.ts";
+import { isAuthError } from "../shared/store/auth-errors.ts";
 import { EventWriter } from "../shared/store/event-writer.ts";
 import type { Entry, KeyChange, StoreDependencies, StoreLease } from "../shared/store/store.ts";
 import type { Assignment, AssignmentDependencies } from "./assignment/assignment.ts";
@@ -37,6 +36,7 @@ import { type Guard, LeaseWatchdog } from "./lease/lease-watchdog.ts";
 import type { LocalMemberFinder } from "./lease/local-member.ts";
 import { agentRecord, type MachineOptions, startMachineReport } from "./lease/machine-report.ts";
 import { NameTakenError, type Registration, register } from "./lease/registration.ts";
+import { RejectionTracker } from "./lease/rejection-tracker.ts";
 import type { Releases } from "./releases/releases.ts";
 import type { Consoles } from "./requests/consoles.ts";
 import type { EraseApp } from "./requests/erase-app.ts";
@@ -107,17 +107,10 @@ export class Agent {
   readonly #startedAt: number;
   readonly #abort = new AbortController();
   readonly #wakeup: AutoResetEvent;
+  readonly #rejections: RejectionTracker;
   #reporter: StateReporter | undefined;
   #registration: Registration | undefined;
   #watchdog: LeaseWatchdog | undefined;
-  #isRejected = false;
-  #isRejectionSaved = false;
-  /**
-   * Whether the agent keeps its claims while rejected, judged from the access records that it last
-   * saw.
-   */
-  #keepsClaims = false;
-  readonly #refusals: Reminder;
   #shutdownMode: ShutdownMode | undefined;
   #isDeregistered = false;
   readonly #firstRegistration = withResolvers();
@@ -128,7 +121,7 @@ export class Agent {
     this.#log = dependencies.log;
     this.#startedAt = Math.round(dependencies.clock.wallNow());
     this.#wakeup = new AutoResetEvent(dependencies.clock);
-    this.#refusals = new Reminder(dependencies.clock);
+    this.#rejections = new RejectionTracker(options.name, dependencies);
     this.#keyWatches = new KeyWatches(dependencies);
     this.#tails = new LogTails(options.name, dependencies);
     this.#consoles = dependencies.openConsoles?.(this.#tails);
@@ -183,8 +176,7 @@ export class Agent {
         const registration = await this.#register();
         if (registration === undefined) break;
         this.#registration = registration;
-        this.#isRejectionSaved = false;
-        this.#refusals.forget();
+        this.#rejections.noteRegistered();
         this.#isDeregistered = false;
         // Instances that kept running while the agent was rejected may have been reassigned since.
         // Suspend them before the new lease counts as safe, or they could restart.
@@ -232,8 +224,8 @@ export class Agent {
         // A rejection at startup means that the credentials are wrong, so retrying would not help.
         if (error instanceof NameTakenError || (isNew && isAuthError(error))) throw error;
         if (isAuthError(error)) {
-          this.#logRejection(error, "retrying");
-          if (this.#keepsClaims) this.#watchdog?.extend(sentAtMs);
+          this.#rejections.report(error, "retrying");
+          if (this.#rejections.keepsClaims) this.#watchdog?.extend(sentAtMs);
         }
         const reason = errorText(error);
         if (reason !== lastReason && !isAuthError(error))
@@ -331,10 +323,10 @@ export class Agent {
     return new LeaseWatchdog(lease, {
       clock,
       guard,
-      probeRejection: () => this.#probeRejection(lease, access),
+      probeRejection: () => this.#rejections.probe(lease, access),
       member: { addresses: () => access.memberAddresses, isDown: () => access.isMemberDown() },
       onCutOff: (killAtMs) => {
-        const why = this.#isRejected
+        const why = this.#rejections.isRejected
           ? "the store rejects this agent"
           : "the cluster is unreachable";
         this.#log.warn(`${why}: stopping workers before they are reassigned`);
@@ -351,44 +343,6 @@ export class Agent {
     });
   }
 
-  /** Attempts a renewal. Returns true if the store rejects it and the agent keeps its claims. */
-  async #probeRejection(lease: StoreLease, access: AccessView): Promise<boolean> {
-    if (lease.lost.aborted) return false; // The registration loop detects a rejection in this case.
-    this.#isRejected = false;
-    try {
-      await lease.renew();
-      return false;
-    } catch (error) {
-      if (!isAuthError(error)) return false;
-      this.#isRejected = true;
-      const { keepsClaims } = access;
-      this.#keepsClaims = keepsClaims;
-      const [end, runOn] = ["stop before they are reassigned", "keep running while it retries"];
-      this.#logRejection(error, `its workers ${keepsClaims ? runOn : end}`);
-      if (keepsClaims && !this.#isRejectionSaved) await this.#saveLease(lease, access.user);
-      return keepsClaims;
-    }
-  }
-
-  #logRejection(error: PortalError, consequence: string): void {
-    if (!this.#refusals.isDue(error.message)) return;
-    const advice = remedyFor(error, "portal agent");
-    this.#log.warn(
-      `the store rejects this agent (${error.message}): ${consequence}. To fix this, ${advice}`,
-    );
-  }
-
-  /** Saves the lease and the rejected user for the next agent that uses this directory. */
-  async #saveLease({ id }: StoreLease, refusedAs: string | undefined): Promise<void> {
-    const { folder, log } = this.#dependencies;
-    this.#isRejectionSaved = refusedAs !== undefined;
-    try {
-      await folder.writeLease({ agent: this.#options.name, id, refusedAs });
-    } catch (error) {
-      log.warn("cannot save the lease to the data directory", { error });
-    }
-  }
-
   #reportMachine(registration: Registration, access: AccessView): Timer {
     return startMachineReport(registration, {
       ...this.#dependencies,
@@ -396,10 +350,7 @@ export class Agent {
       beforeReport: (record) => {
         this.#usage.recordMachine({ ...record, cpus: record.cpus + this.#options.reserveCpu });
         void access.refresh();
-        if (this.#isRejectionSaved && !this.#watchdog?.isExtended) {
-          this.#refusals.forget();
-          void this.#saveLease(registration.lease, undefined);
-        }
+        if (!this.#watchdog?.isExtended) this.#rejections.noteAccepted(registration.lease);
         void this.#assignments.sample().then((states) => this.#usage.recordInstances(states));
       },
       onDeregistered: () => {

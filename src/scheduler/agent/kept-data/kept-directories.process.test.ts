@@ -161,9 +161,9 @@ test.runIf(process.getuid?.() === 0)(
 test("deletes data on request, once no release uses it", async () => {
   await install("v1", { keep: ["data"] });
   await pin({ isDeleting: true });
-  await kept.sync(async () => false);
+  await kept.contracts.sync(async () => false);
   expect(await kept.list("web")).toEqual(["data"]);
-  await kept.sync(async () => true);
+  await kept.contracts.sync(async () => true);
   expect(await kept.list("web")).toEqual([]);
   expect((await store.readKeys([keys.data("web")])).entries).toEqual([]);
 });
@@ -172,11 +172,11 @@ test("sets data aside that a restore elsewhere has replaced, once no release use
   await install("v1", { keep: ["data"] });
   const moved = { agent: "other", identity: "other" };
   await pin(moved);
-  await kept.sync(async () => true);
+  await kept.contracts.sync(async () => true);
   await pin({ ...moved, replaces: "1" });
-  await kept.sync(async () => false);
+  await kept.contracts.sync(async () => false);
   expect(await kept.list("web")).toEqual(["data"]);
-  await kept.sync(async () => true);
+  await kept.contracts.sync(async () => true);
   expect(await kept.list("web")).toEqual([]);
   const [, rescued = ""] = /was restored on other\. .* stay in (\S+)/.exec(warnings.join()) ?? [];
   expect(fs.readdirSync(join(rescued, "kept/data"))).toEqual(["seed"]);
@@ -216,7 +216,7 @@ test("a failed build does not count among the releases that are kept for rollbac
 
 test("an unreachable store delays an installation instead of failing it", async () => {
   const outage = new PortalError(Status.UNAVAILABLE, "no leader", { notExecuted: true });
-  vi.spyOn(kept, "requireHere").mockRejectedValueOnce(outage);
+  vi.spyOn(kept.contracts, "requireHere").mockRejectedValueOnce(outage);
   expect(read(await install("v1", { keep: ["data"] }), "data/seed")).toBe("v1");
 });
 

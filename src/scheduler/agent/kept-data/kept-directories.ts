@@ -1,60 +1,28 @@
-// The data of workers on one agent, and its contract with the store.
-//
-// The record of a worker's data promises its kept paths. This file checks the disk against that
-// promise before anything uses or changes the data, and reports in the record whether it holds.
-// kept-inventory.ts defines the check, and kept-linker.ts moves and links the files.
+// Connects the releases on one agent to the data of their workers, and saves the files that a worker
+// has written elsewhere in a release.
 //
 // Every release of a worker links to all of its kept paths, whatever its generation's `keep` says.
-// A rollback therefore never hides data. Only `isDeleting` in the store removes any.
+// A rollback therefore never hides data. data-contracts.ts decides whether the data may be used, and
+// kept-linker.ts moves and links the files.
 
 import { dirname, join, relative } from "node:path";
-import { isDeepStrictEqual } from "node:util";
-import { SerialQueue } from "../../../base/async/serial-queue.ts";
-import { errorText } from "../../../base/error-text.ts";
-import { silentLogger } from "../../../base/log/logger.ts";
-import { LiveView } from "../../../client/watch/live-view.ts";
 import { syncFolderIfPossible } from "../../../io/disk/durable-folder.ts";
 import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
-import {
-  describeContract,
-  describeMissingPaths,
-  inspectKeptData,
-  type KeptInventory,
-  statBelow,
-} from "../../shared/kept-data/kept-inventory.ts";
+import { type KeptInventory, statBelow } from "../../shared/kept-data/kept-inventory.ts";
 import { keptFolder } from "../../shared/kept-data/kept-layout.ts";
 import { listLedgers, readLedger, writeLedger } from "../../shared/kept-data/link-ledger.ts";
-import { hasPlacement } from "../../shared/kept-data/place-restored-data.ts";
 import { pruneRescued, rescueDays } from "../../shared/kept-data/rescue-folders.ts";
 import {
   type InstalledRelease,
   isWithin,
   saveWritten,
 } from "../../shared/kept-data/written-files.ts";
-import {
-  type DataRecord,
-  dataRecordSchema,
-  describeMissingData,
-  missingDataEventKind,
-  otherDirectoryState,
-} from "../../shared/model/kept-data.ts";
-import { keys, prefixes } from "../../shared/model/keys.ts";
-import { isName } from "../../shared/model/names.ts";
-import { workerRecordSchema } from "../../shared/model/records.ts";
-import { parseKnownPart, recordOf } from "../../shared/store/record.ts";
-import { type Entry, putJson, unchangedEntry } from "../../shared/store/store.ts";
-import { clearKeptData } from "./clear-kept-data.ts";
 import { findDataFirst } from "./compat/tolerated-files.ts";
+import { DataContracts, type DataContractsOptions } from "./data-contracts.ts";
 import { KeptLinker, linkTarget } from "./kept-linker.ts";
 import { KeptNotices, type KeptNoticesDependencies } from "./kept-notices.ts";
 import type { ReleaseSystem } from "./release-system.ts";
 import { syncKeptLayout } from "./sync-kept-layout.ts";
-
-export interface KeptDirectoriesOptions {
-  readonly dataFolder: string;
-  readonly agent: string;
-  readonly identity: string;
-}
 
 export interface KeptDirectoriesDependencies
   extends KeptNoticesDependencies,
@@ -74,46 +42,19 @@ export interface LinkOptions extends ChangeOptions {
   readonly users: readonly (string | undefined)[];
 }
 
-/** Returns the `keep` settings with which a worker is running, or undefined if it is not. */
-export type KeepOf = (worker: string) => readonly string[] | undefined;
-
-/** Reports data that cannot be used now, but may return without a command. */
-export class UnavailableDataError extends Error {
-  override readonly name = "UnavailableDataError";
-}
-
 export class KeptDirectories {
+  readonly contracts: DataContracts;
   readonly #disk: TreeDisk;
-  readonly #options: KeptDirectoriesOptions;
+  readonly #options: DataContractsOptions;
   readonly #dependencies: KeptDirectoriesDependencies;
   readonly #notices: KeptNotices;
-  /** The last known entry of each worker's record. A restart during an outage is checked with it. */
-  readonly #entries = new Map<string, Entry | undefined>();
-  /** Keeps the inspections and changes of one worker's data apart. An idle queue is removed. */
-  readonly #queues = new Map<string, { queue: SerialQueue; calls: number }>();
 
-  constructor(options: KeptDirectoriesOptions, dependencies: KeptDirectoriesDependencies) {
+  constructor(options: DataContractsOptions, dependencies: KeptDirectoriesDependencies) {
     this.#disk = dependencies.disk;
     this.#options = options;
     this.#dependencies = dependencies;
     this.#notices = new KeptNotices(options, dependencies);
-  }
-
-  /** Reads the record, which later checks use. Rejects if that fails and no earlier one is known. */
-  async refresh(worker: string): Promise<void> {
-    try {
-      const { entries } = await this.#dependencies.store.readKeys([keys.data(worker)]);
-      this.#entries.set(worker, entries[0]);
-    } catch (error) {
-      if (!this.#entries.has(worker)) throw error;
-    }
-  }
-
-  /** Rejects if the data is elsewhere. A reinstalled agent inherits the orders of its name. */
-  async requireHere(worker: string): Promise<void> {
-    await this.refresh(worker);
-    const problem = this.#describeOtherHolder(worker);
-    if (problem) throw new Error(problem);
+    this.contracts = new DataContracts(options, { ...dependencies, notices: this.#notices });
   }
 
   /** Returns the workers to whose data a release has been linked. */
@@ -123,7 +64,9 @@ export class KeptDirectories {
 
   /** Returns the worker's kept paths that are on disk. */
   async list(worker: string): Promise<string[]> {
-    const { paths } = await this.#exclusively(worker, () => this.#inspect(worker));
+    const { paths } = await this.contracts.exclusively(worker, () =>
+      this.contracts.inspect(worker),
+    );
     return paths.map(({ path }) => path);
   }
 
@@ -132,9 +75,9 @@ export class KeptDirectories {
    * `replacing` lists the releases in which the program has replaced a link, now or earlier.
    */
   check(worker: string, release: string, keep: readonly string[]) {
-    return this.#exclusively(worker, async () => {
+    return this.contracts.exclusively(worker, async () => {
       const { dataFolder } = this.#options;
-      const { paths, ledger } = await this.#require(worker, keep);
+      const { paths, ledger } = await this.contracts.require(worker, keep);
       const linked = ledger.releases[relative(dataFolder, release)] ?? [];
       const owner = paths.length > 0 ? await this.#disk.statEntry(release) : undefined;
       let isLinked = findNew(keep, paths).length === 0;
@@ -158,8 +101,8 @@ export class KeptDirectories {
 
   /** Starts to keep the paths of `keep` that are new, and links all kept paths into the release. */
   link(worker: string, keep: readonly string[], release: InstalledRelease, options: LinkOptions) {
-    return this.#exclusively(worker, async () => {
-      const inventory = await this.#require(worker, keep);
+    return this.contracts.exclusively(worker, async () => {
+      const inventory = await this.contracts.require(worker, keep);
       const added = findNew(keep, inventory.paths);
       const folder = keptFolder(this.#options.dataFolder, worker);
       if (added.length > 0) await this.#disk.makeFolder(folder);
@@ -182,9 +125,11 @@ export class KeptDirectories {
 
   /** Moves every replacement of a link into kept/. It calls `pause` only if there is one. */
   takeOver(worker: string, options: ChangeOptions): Promise<void> {
-    return this.#exclusively(worker, async () => {
+    return this.contracts.exclusively(worker, async () => {
       const inspect = () =>
-        this.#recordOf(worker) ? this.#require(worker) : this.#inspect(worker);
+        this.contracts.recordOf(worker)
+          ? this.contracts.require(worker)
+          : this.contracts.inspect(worker);
       if (!(await inspect()).paths.some((it) => it.replacement)) return;
       await options.pause();
       // The processes may have saved again while they stopped.
@@ -203,7 +148,9 @@ export class KeptDirectories {
     for (const owner of new Set([worker, ...(await listLedgers(this.#disk, dataFolder))])) {
       const ledger = await readLedger(this.#disk, dataFolder, owner);
       if (ledger && !ledger.releases[key]) continue;
-      const inventory = await this.#exclusively(owner, () => this.#inspect(owner));
+      const inventory = await this.contracts.exclusively(owner, () =>
+        this.contracts.inspect(owner),
+      );
       const known = [...inventory.missing, ...inventory.paths.map(({ path }) => path)];
       for (const path of inventory.ledger.releases[key] ?? []) {
         const stats = known.includes(path) && (await statBelow(this.#disk, release, path));
@@ -220,7 +167,7 @@ export class KeptDirectories {
     const read = (worker: string) => readLedger(this.#disk, dataFolder, worker);
     for (const worker of await listLedgers(this.#disk, dataFolder)) {
       if (!(await read(worker))?.releases[key]) continue;
-      await this.#exclusively(worker, async () => {
+      await this.contracts.exclusively(worker, async () => {
         const ledger = await read(worker);
         delete ledger?.releases[key];
         await writeLedger(this.#disk, dataFolder, worker, ledger);
@@ -230,10 +177,10 @@ export class KeptDirectories {
 
   /** Gives the worker's data to the owner of a release. */
   giveTo(worker: string, release: string): Promise<void> {
-    return this.#exclusively(worker, async () => {
+    return this.contracts.exclusively(worker, async () => {
       const owner = await this.#disk.statEntry(release);
-      if (!owner || (await this.#isBeingRestored(worker))) return;
-      for (const { directory } of (await this.#inspect(worker)).paths)
+      if (!owner || (await this.contracts.isBeingRestored(worker))) return;
+      for (const { directory } of (await this.contracts.inspect(worker)).paths)
         await this.#disk.transferTree(directory, owner);
     });
   }
@@ -271,200 +218,9 @@ export class KeptDirectories {
     return pruneRescued(this.#disk, this.#options.dataFolder, this.#dependencies.clock.wallNow());
   }
 
-  /** Calls `onChange` whenever `sync` may have work to do. */
-  watch(onChange: () => void): LiveView {
-    // The agent's other views already report an outage.
-    const dependencies = { ...this.#dependencies, log: silentLogger };
-    return new LiveView({ prefixes: [prefixes.data], onChange }, dependencies);
-  }
-
-  /**
-   * Reads all records, carries out requested deletions, sets aside data that a restore elsewhere has
-   * replaced, and reports the rest. `removeReleases` removes the releases that link to the data, and
-   * returns false if one is still in use. Resolves to false if a deletion or a move has failed.
-   */
-  async sync(removeReleases: (worker: string) => Promise<boolean>, keepOf?: KeepOf) {
-    let isDone = true;
-    const known = new Map(this.#entries);
-    const { entries } = await this.#dependencies.store.read([prefixes.data]);
-    const found = new Map(entries.map((it) => [it.key.slice(prefixes.data.length), it]));
-    for (const worker of new Set([...known.keys(), ...found.keys()])) {
-      // An entry that has changed during the read may be the newer one.
-      if (this.#entries.get(worker) !== known.get(worker)) continue;
-      if (found.has(worker) || keepOf?.(worker)) this.#entries.set(worker, found.get(worker));
-      else this.#entries.delete(worker);
-    }
-    for (const [worker, entry] of found) {
-      if (!isName(worker)) continue;
-      await this.#clear(worker, entry, removeReleases).catch((error) => {
-        isDone = false;
-        this.#log(worker, error);
-      });
-    }
-    await this.reportAll(keepOf);
-    return isDone;
-  }
-
-  /** Calls `report` for each worker whose data is here. */
-  async reportAll(keepOf?: KeepOf): Promise<void> {
-    for (const worker of [...this.#entries.keys()].filter(isName))
-      await this.report(worker, keepOf?.(worker));
-  }
-
-  /**
-   * Adds new paths to the worker's record, or reports there that its data is missing. It uses the
-   * store only if something has changed. With `isThorough`, it also notices a directory that the
-   * program has emptied. Never rejects.
-   */
-  async report(worker: string, keep: readonly string[] | undefined, isThorough = false) {
-    const { store } = this.#dependencies;
-    try {
-      const [entry, record] = [this.#entries.get(worker), this.#recordOf(worker)];
-      if (!entry || record?.agent !== this.#options.agent) return;
-      const named = keep ?? (record.filled ? undefined : await this.#readKeep(worker));
-      const next = await this.#exclusively(worker, async () => {
-        if (await this.#isBeingRestored(worker)) return record;
-        const described = await this.#describe(worker, record, named, isThorough);
-        return (await this.#isBeingRestored(worker)) ? record : described;
-      });
-      if (isDeepStrictEqual(JSON.parse(JSON.stringify(next)), record)) return;
-      await syncKeptLayout(this.#disk, this.#options.dataFolder, worker, next.filled);
-      const { committed } = await store.commit([unchangedEntry(entry)], [putJson(entry.key, next)]);
-      await this.refresh(worker);
-      if (!committed || next.problem === record.problem) return;
-      const text = next.problem ?? `the kept data of ${worker} is back on agent ${record.agent}`;
-      this.#notices.report(worker, missingDataEventKind, text);
-    } catch (error) {
-      this.#log(worker, error);
-    }
-  }
-
-  /** Returns the record that describes the disk. It never drops a path that the disk lacks. */
-  async #describe(
-    worker: string,
-    record: DataRecord,
-    keep: readonly string[] | undefined,
-    isThorough: boolean,
-  ): Promise<DataRecord> {
-    const { dataFolder, agent } = this.#options;
-    const inventory = await inspectKeptData(this.#disk, dataFolder, worker, record, keep);
-    const problem = describeMissingPaths(worker, agent, inventory);
-    if (problem && record.isDeleting) return record;
-    if (problem) return { ...record, problem, directory: inventory.folder && record.directory };
-    const earlier = isThorough ? undefined : record;
-    const contract = await describeContract(this.#disk, dataFolder, worker, inventory, earlier);
-    // An empty path that no setting names is left over from a failed deploy, and promises nothing.
-    const isPromised = (path: string) =>
-      (keep ?? record.paths ?? [path]).includes(path) ||
-      contract.filled?.some((it) => it.path === path) ||
-      inventory.paths.some((it) => it.path === path && it.replacement);
-    const cleared = { problem: undefined, isReported: undefined, formerPaths: undefined };
-    const found = inventory.paths.flatMap((it) => it.replacement?.path ?? []);
-    const replacements = found.length > 0 ? found : undefined;
-    const paths = contract.paths?.filter(isPromised);
-    return { ...record, ...contract, paths, replacements, ...cleared };
-  }
-
-  async #clear(worker: string, entry: Entry, removeReleases: (it: string) => Promise<boolean>) {
-    const { dataFolder, agent, identity } = this.#options;
-    const record = recordOf(dataRecordSchema, entry);
-    const isReplaced = record?.replaces === identity && record.identity !== identity;
-    const isDeleting = record?.isDeleting && record.identity === identity && record.agent === agent;
-    if (!record || !(isDeleting || record.replaces === identity)) return;
-    if (await this.#isBeingRestored(worker)) return;
-    if ((isReplaced || isDeleting) && !(await removeReleases(worker))) return;
-    await this.#exclusively(worker, async () => {
-      if (!isReplaced && !isDeleting) return;
-      const inventory = await this.#inspect(worker);
-      const notice = `was restored on ${record.agent}. Its files here, which may be newer than that backup, stay`;
-      const startRescue = (near: string) => this.#notices.startRescue(worker, near, notice);
-      const folder = keptFolder(dataFolder, worker);
-      await clearKeptData(this.#disk, folder, inventory, isDeleting ? undefined : startRescue);
-      await writeLedger(this.#disk, dataFolder, worker, undefined);
-      if (inventory.unmounted.length > 0)
-        this.#notices.warn(
-          worker,
-          `may still have files on the volume of ${inventory.unmounted[0]}, which is not mounted`,
-        );
-    });
-    const next = putJson(entry.key, { ...record, replaces: undefined });
-    const change = isDeleting ? { delete: entry.key } : next;
-    await this.#dependencies.store.commit([unchangedEntry(entry)], [change]);
-    await this.refresh(worker);
-  }
-
-  /** Returns the inventory, or rejects if no process may use the data. */
-  async #require(worker: string, keep?: readonly string[]): Promise<KeptInventory> {
-    const { agent } = this.#options;
-    if (await this.#isBeingRestored(worker))
-      throw new UnavailableDataError(`the data of ${worker} is being restored`);
-    const inventory = await this.#inspect(worker, keep);
-    const hasData = this.#recordOf(worker) || inventory.ledger.paths.length > 0 || keep?.length;
-    let problem = this.#describeOtherHolder(worker);
-    if (hasData) problem ??= describeMissingPaths(worker, agent, inventory);
-    if (!problem && !inventory.folder && keep?.length) problem = await this.#findBareKept();
-    if (problem) throw new UnavailableDataError(problem);
-    return inventory;
-  }
-
-  /** A new worker's record lists no volumes, but the others show whether kept/ is one. */
-  async #findBareKept(): Promise<string | undefined> {
-    const { dataFolder, agent } = this.#options;
-    const root = await this.#disk.realPath(dirname(keptFolder(dataFolder, "any")));
-    for (const other of this.#entries.keys()) {
-      if (!root || !this.#recordOf(other)?.volumes?.some((it) => isWithin(root, it))) continue;
-      const inventory = await this.#inspect(other);
-      if (inventory.unmounted.some((it) => isWithin(root, it)))
-        return describeMissingPaths(other, agent, inventory);
-    }
-    return undefined;
-  }
-
-  #inspect(worker: string, keep?: readonly string[]): Promise<KeptInventory> {
-    const record = this.#recordOf(worker);
-    return inspectKeptData(this.#disk, this.#options.dataFolder, worker, record, keep);
-  }
-
-  /** Returns the last known record, if it pins the worker to this machine. */
-  #recordOf(worker: string): DataRecord | undefined {
-    const entry = this.#entries.get(worker);
-    const record = entry && recordOf(dataRecordSchema, entry);
-    return record?.identity === this.#options.identity ? record : undefined;
-  }
-
-  #describeOtherHolder(worker: string): string | undefined {
-    const entry = this.#entries.get(worker);
-    const record = entry && recordOf(dataRecordSchema, entry);
-    if (!record || record.identity === this.#options.identity) return undefined;
-    return describeMissingData(worker, record, otherDirectoryState);
-  }
-
-  async #readKeep(worker: string): Promise<readonly string[] | undefined> {
-    const [entry] = (await this.#dependencies.store.readKeys([keys.worker(worker)])).entries;
-    const record = entry && parseKnownPart(workerRecordSchema, entry);
-    return record && (record.spec.keep ?? []);
-  }
-
-  #isBeingRestored(worker: string): Promise<boolean> {
-    return hasPlacement(this.#disk, this.#options.dataFolder, worker);
-  }
-
   #createLinker(worker: string, inventory: KeptInventory, { trash, pause }: ChangeOptions) {
     const options = { dataFolder: this.#options.dataFolder, worker, inventory, trash };
     return new KeptLinker(options, { disk: this.#disk, notices: this.#notices, pause });
-  }
-
-  /** The agent's other views already report an outage of the store. */
-  #log(worker: string, error: unknown): void {
-    const level = (error as NodeJS.ErrnoException).syscall ? "warn" : "debug";
-    this.#dependencies.log[level](`cannot update the kept data of ${worker}: ${errorText(error)}`);
-  }
-
-  #exclusively<Result>(worker: string, work: () => Promise<Result>): Promise<Result> {
-    const held = this.#queues.get(worker) ?? { queue: new SerialQueue(), calls: 0 };
-    this.#queues.set(worker, held);
-    held.calls++;
-    return held.queue.run(work).finally(() => --held.calls === 0 && this.#queues.delete(worker));
   }
 }
 

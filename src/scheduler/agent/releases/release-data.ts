@@ -14,7 +14,8 @@ import { settlesWithin } from "../../../io/time/delay.ts";
 import type { InstalledRelease } from "../../shared/kept-data/written-files.ts";
 import { releaseSlot } from "../../shared/model/names.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";
-import { type KeptDirectories, UnavailableDataError } from "../kept-data/kept-directories.ts";
+import { UnavailableDataError } from "../kept-data/data-contracts.ts";
+import type { KeptDirectories } from "../kept-data/kept-directories.ts";
 import type { ReleaseFiles } from "./release-files.ts";
 import { isService, type ReleaseUser, type ReleaseUsers } from "./release-users.ts";
 
@@ -85,7 +86,7 @@ export class ReleaseData {
       const { isEmpty } = await this.#dependencies.kept.check(use.owner, use.path, use.keep);
       if (isEmpty) return;
       await this.#link(use, true);
-      void this.#dependencies.kept.report(use.owner, this.keepOf(use.owner));
+      void this.#dependencies.kept.contracts.report(use.owner, this.keepOf(use.owner));
     } catch (error) {
       if (!(error instanceof UnavailableDataError)) throw error;
     }
@@ -107,7 +108,7 @@ export class ReleaseData {
       await this.#link(use, false);
       this.#requireTurn(use);
     } finally {
-      void kept.report(owner, this.keepOf(owner));
+      void kept.contracts.report(owner, this.keepOf(owner));
     }
   }
 
@@ -125,7 +126,7 @@ export class ReleaseData {
       if (!(error instanceof UnavailableDataError)) log.warn(`${owner}: ${errorText(error)}`);
     });
     if (await settlesWithin(clock, maxMoveWaitMs, settled))
-      await settlesWithin(clock, maxReportWaitMs, kept.report(owner, keep, true));
+      await settlesWithin(clock, maxReportWaitMs, kept.contracts.report(owner, keep, true));
   }
 
   /**

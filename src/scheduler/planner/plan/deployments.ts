@@ -1,6 +1,5 @@
-// Tracks the rollout of a service's generation. It succeeds when all instances are healthy. It
-// fails if an instance is given up or keeps crashing, if no agent can open its stable address, or
-// if there is no progress before the deadline.
+// Tracks the rollout of a service's generation. It succeeds when all instances are healthy, and
+// deployment-failures.ts decides when it has failed.
 //
 // A failed generation is rolled back by a new generation with the last good specification, and with
 // the secrets that rollback-spec.ts keeps. Instances that still run that specification stay. With
@@ -8,9 +7,7 @@
 //
 // The deployment of an app's main worker includes the other processes. See app-processes.ts.
 
-import { describeProcessEnd } from "../../shared/model/describe.ts";
 import { keys } from "../../shared/model/keys.ts";
-import { instanceId } from "../../shared/model/names.ts";
 import { stableAddress } from "../../shared/model/ports.ts";
 import { isApp } from "../../shared/model/processes.ts";
 import {
@@ -24,37 +21,16 @@ import {
 import { needsGeneration } from "../../shared/model/spec-changes.ts";
 import { changedSecrets, changedSettings } from "../../shared/model/spec-edits.ts";
 import { type Condition, putJson, unchangedKey } from "../../shared/store/store.ts";
-import type { Allocation } from "../state/cluster-state.ts";
 import { findOutage } from "./addresses.ts";
 import { type Failure, reviewProcesses } from "./app-processes.ts";
 import { dependencyGenerations } from "./dependencies.ts";
-import { describeExit } from "./exits.ts";
+import { findProblem, goodGenerationOf, lateFailure, restartsKey } from "./deployment-failures.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
-import {
-  describeAllocation,
-  isHealthy,
-  isReady,
-  lastWordsIn,
-  type ReplicaSet,
-} from "./replica-set.ts";
+import { isHealthy, lastWordsIn, type ReplicaSet } from "./replica-set.ts";
 import { rollbackSpec } from "./rollback-spec.ts";
 import { desiredCount, failedExits } from "./services.ts";
 import { servingGeneration } from "./serving.ts";
 
-/**
- * If a rollback is possible, a generation fails when an unready instance has restarted this many
- * times.
- */
-const maxCrashes = 3;
-/** Number of restarts of one instance that fail a generation within its rollback window. */
-const maxLateCrashes = 2;
-/**
- * A generation fails if no agent can listen on its stable address for this long. A shorter outage
- * is normal while a previous owner releases the port.
- */
-const maxOutageMs = 3_000;
-/** Time that the installation of stored code may take in addition to the deadline. */
-const maxInstallMs = 600_000;
 const maxHistory = 20;
 
 type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
@@ -120,26 +96,6 @@ function progressOf(builder: PlanBuilder, replicaSet: ReplicaSet) {
   return { healthy, isComplete: healthy > 0 && isSettled && !hasFailedExit && !outage };
 }
 
-/** Describes why the rollout has failed, if it has. */
-function findProblem(builder: PlanBuilder, replicaSet: ReplicaSet, healthy: number) {
-  const { worker, spec } = replicaSet;
-  const [failedExit] = failedExits(replicaSet);
-  if (failedExit) return describeExit(worker.name, failedExit);
-  const outage = findOutage(builder.cluster, worker.name, stableAddress(spec));
-  if (outage) {
-    const endsMs = outage.sinceMs + maxOutageMs;
-    if (endsMs <= builder.now.ms) return outage.message;
-    builder.wakeAt(endsMs);
-  }
-  return (
-    replicaSet.failure ??
-    earlierFailure(replicaSet) ??
-    refusal(replicaSet) ??
-    crashLoop(replicaSet) ??
-    missedDeadline(builder, replicaSet, healthy)
-  );
-}
-
 function fallbackOf(replicaSet: ReplicaSet): DeploymentRecord["fallback"] {
   const { rollBack, rollBackWindowMs } = replicaSet.spec.update;
   const generation = goodGenerationOf(replicaSet);
@@ -159,10 +115,6 @@ function watchedSince(main: ReplicaSet, generation: number): ReplicaSet[] {
     ({ spec, record }) => spec.kind === "service" && (record.derived?.changedIn ?? 0) > generation,
   );
   return [main, ...changed];
-}
-
-function restartsKey({ spec }: ReplicaSet, slot: string): string {
-  return spec.partOf ? instanceId(spec.name, slot) : slot;
 }
 
 /**
@@ -190,23 +142,6 @@ function reviewRollbackWindow(builder: PlanBuilder, replicaSet: ReplicaSet): voi
   }
 }
 
-function lateFailure(watched: ReplicaSet, restarts: Readonly<Record<string, number>>) {
-  if (desiredCount(watched) === 0) return undefined;
-  const [exit] = failedExits(watched);
-  const mayExit = watched.spec.partOf || (isApp(watched.record.spec) && !watched.spec.site);
-  const crashed = watched.fresh.find(({ slot, state }) => {
-    // Many queue workers exit cleanly after some jobs, and expect to be restarted.
-    if (!state || (mayExit && state.exitCode === 0)) return false;
-    return state.restarts - (restarts[restartsKey(watched, slot)] ?? 0) >= maxLateCrashes;
-  });
-  return (
-    (exit && describeExit(watched.worker.name, exit)) ??
-    watched.failure ??
-    earlierFailure(watched) ??
-    describeCrashes(crashed)
-  );
-}
-
 /** Whether the record has to be written only to update its `serving` field. */
 function needsServingUpdate(replicaSet: ReplicaSet, { state, serving }: DeploymentRecord): boolean {
   const next = servingGeneration(replicaSet);
@@ -214,20 +149,6 @@ function needsServingUpdate(replicaSet: ReplicaSet, { state, serving }: Deployme
   // except while it waits for a stop.
   if (state === "failed" && next !== null) return false;
   return next !== serving && replicaSet.failure === undefined;
-}
-
-/**
- * Describes an instance of this generation that an earlier plan found given up. That plan stopped
- * the instance, but it may have been unable to roll back, or its planner may have died first.
- */
-function earlierFailure({ worker, record }: ReplicaSet): string | undefined {
-  // The setbacks of a rollback include the failures of the instances that it kept.
-  if (worker.deployment?.value.takesBack !== undefined) return undefined;
-  for (const [slot, { value }] of worker.setbacks) {
-    if (value.final || value.generation !== record.generation) continue;
-    return `${instanceId(worker.name, slot)} on agent ${value.agent}: ${value.message || "failed"}`;
-  }
-  return undefined;
 }
 
 /** Requests the revision to roll back to before it is needed, which saves a plan. */
@@ -272,70 +193,6 @@ function wasDown({ worker, record, fresh, stale }: ReplicaSet): boolean {
   return hasExit && fresh.length === 0 && stale.every(({ state }) => state?.isDone);
 }
 
-function refusal({ fresh, record }: ReplicaSet): string | undefined {
-  for (const { worker, slot, state } of fresh) {
-    if (state?.refusal?.generation !== record.generation) continue;
-    return `${instanceId(worker, slot)} on agent ${state.agent}: ${state.refusal.message}`;
-  }
-  return undefined;
-}
-
-function crashLoop({ fresh, record, worker }: ReplicaSet): string | undefined {
-  if (goodGenerationOf({ worker, record }) === undefined && !record.spec.partOf) return undefined;
-  const crashed = fresh.find(
-    (allocation) =>
-      allocation.state?.generation === record.generation &&
-      allocation.state.restarts >= maxCrashes &&
-      !isReady(allocation),
-  );
-  return describeCrashes(crashed);
-}
-
-function describeCrashes(crashed: Allocation | undefined): string | undefined {
-  const state = crashed?.state;
-  if (!crashed || !state) return undefined;
-  // The message of a process that has only just started again says nothing about the crashes.
-  const hasExit = state.exitCode !== undefined || state.signal !== undefined;
-  // The cause of a backoff omits the next restart, which the rollback cancels.
-  const message =
-    state.phase === "starting" && hasExit
-      ? describeProcessEnd(state)
-      : (state.backoffCause ?? state.message);
-  const what = describeAllocation({ ...crashed, state: { ...state, message } });
-  return `${what}, after ${state.restarts} restarts`;
-}
-
-/**
- * Describes the failure if the progress deadline has passed. The deadline runs from when this
- * planner last saw the record change or an installation end.
- */
-function missedDeadline(
-  builder: PlanBuilder,
-  replicaSet: ReplicaSet,
-  healthy: number,
-): string | undefined {
-  const { deployment } = replicaSet.worker;
-  if (!deployment) return undefined;
-  const { fresh, spec } = replicaSet;
-  const isInstalling = fresh.some(({ state }) => state?.isInstalling);
-  const deadlineMs = spec.update.deadlineMs + (isInstalling ? maxInstallMs : 0);
-  const installedMs = fresh.map(({ installedSeenMs = 0 }) => installedSeenMs);
-  const endsMs = Math.max(deployment.seenMs, ...installedMs) + deadlineMs;
-  if (endsMs > builder.now.ms) {
-    builder.wakeAt(endsMs);
-    return undefined;
-  }
-  const unready = replicaSet.fresh.find((allocation) => !isReady(allocation));
-  const [reason] = builder.reasons.get(replicaSet.worker.name) ?? [];
-  const unconfirmed = replicaSet.fresh.find(({ state }) => state?.isUnconfirmed);
-  const doubt =
-    unconfirmed &&
-    `${instanceId(unconfirmed.worker, unconfirmed.slot)} has not kept passing its readiness check for update.healthyMs`;
-  const why = unready ? describeAllocation(unready) : (doubt ?? reason ?? "");
-  const counts = `${healthy} of ${desiredCount(replicaSet)} instances are healthy`;
-  return `no progress for ${Math.round(deadlineMs / 1000)} s, ${counts}${why && `; ${why}`}`;
-}
-
 function fail(builder: PlanBuilder, replicaSet: ReplicaSet, failure: Failure): void {
   const { worker, record, spec } = replicaSet;
   if (!worker.deployment) return;
@@ -359,17 +216,6 @@ function fail(builder: PlanBuilder, replicaSet: ReplicaSet, failure: Failure): v
     lastWords,
     message: `generation ${record.generation} has failed: ${problem}${reverted && `; the rollback reverts ${reverted}`}`,
   });
-}
-
-/**
- * Returns the generation to roll back to if the newest one fails, or undefined if there is none.
- */
-function goodGenerationOf({ worker, record }: Pick<ReplicaSet, "worker" | "record">) {
-  const deployment = worker.deployment?.value;
-  const isFinal = deployment?.takesBack !== undefined && record.sameAs !== record.generation;
-  if (deployment === undefined || isFinal) return undefined;
-  const goodGeneration = deployment.fallback?.generation ?? deployment.goodGeneration;
-  return goodGeneration === record.generation ? undefined : goodGeneration;
 }
 
 function rollBack(

@@ -53,7 +53,7 @@ const texts = (root: Inode | string) =>
 
 async function setRecord(more: Partial<DataRecord>): Promise<void> {
   await store.commit([], [putJson(keys.data("shop"), { agent: "a", identity: "1", ...more })]);
-  await kept.refresh("shop");
+  await kept.contracts.refresh("shop");
 }
 
 async function record(): Promise<DataRecord | undefined> {
@@ -76,7 +76,7 @@ async function link(path = one, paths = keep, worker = "shop"): Promise<void> {
   });
   const options = { sources: async () => [describe(one)], users: [], pause: async () => {} };
   await change((trash) => kept.link(worker, paths, describe(path), { ...options, trash }));
-  await kept.report(worker, paths);
+  await kept.contracts.report(worker, paths);
 }
 
 const takeOver = () => change((trash) => kept.takeOver("shop", { trash, pause: async () => {} }));
@@ -136,19 +136,19 @@ describe.each(layouts)("with a %s at %s", (kind, level) => {
     const before = files.walk("/").map(([path]) => path);
     await expect(check()).rejects.toThrow("is missing on agent a");
     await expect(link(two)).rejects.toThrow("Mount its volume");
-    for (const _ of [1, 2]) await kept.sync(async () => true);
+    for (const _ of [1, 2]) await kept.contracts.sync(async () => true);
     expect(files.walk("/").map(([path]) => path)).toEqual(before);
     expect(await record()).toMatchObject({ paths: keep, problem: events[0] });
     files.mount(point, volume);
     expect(await check()).toMatchObject({ isLinked: true });
-    await kept.reportAll();
+    await kept.contracts.reportAll();
     expect((await record())?.problem).toBeUndefined();
     expect(events.slice(1)).toEqual([expect.stringContaining("is back")]);
   });
 
   test("a deletion removes the data, and leaves the layout", async () => {
     await setRecord({ ...(await record()), isDeleting: true });
-    await kept.sync(async () => true);
+    await kept.contracts.sync(async () => true);
     expect(await record()).toBeUndefined();
     expect(texts("/")).not.toContain("invoice");
     expect(texts("/")).not.toContain("old row");
@@ -158,7 +158,7 @@ describe.each(layouts)("with a %s at %s", (kind, level) => {
   test("a restore elsewhere sets the data aside on its volume", async () => {
     const before = texts(volume).filter(Boolean);
     await setRecord({ agent: "b", identity: "2", replaces: "1" });
-    await kept.sync(async () => true);
+    await kept.contracts.sync(async () => true);
     expect(await record()).toEqual({ agent: "b", identity: "2" });
     expect(read(`${folder}/uploads/2026/a`)).toBeUndefined();
     const rescued = events.flatMap((it) => texts(/stay in (\S+)/.exec(it)?.[1] ?? ""));
@@ -194,7 +194,7 @@ describe("data is missing", () => {
     files.mount("/agent/kept", volume);
     write(`${folder}/uploads/newer`, "");
     write(`${folder}/db.sqlite3+/db.sqlite3`, database("newer"));
-    await kept.reportAll();
+    await kept.contracts.reportAll();
     files.unmount(volume);
     await expect(check()).rejects.toThrow("no volume is at /agent/kept");
     await expect(link(two, keep, "blog")).rejects.toThrow("no volume is at /agent/kept");
@@ -204,7 +204,7 @@ describe("data is missing", () => {
   test("according to the last known record while the store is unreachable", async () => {
     await fill();
     vi.spyOn(store, "readKeys").mockRejectedValue(new Error("no leader"));
-    await kept.refresh("shop");
+    await kept.contracts.refresh("shop");
     await check();
     await disk.removeTree(folder);
     await expect(check()).rejects.toThrow("is missing");
@@ -247,7 +247,7 @@ describe("nothing is missing", () => {
     files.rename(folder, "/mnt/shop");
     await expect(check()).rejects.toThrow("(uploads) is missing");
     files.rename("/mnt/shop", folder);
-    await kept.sync(async () => true);
+    await kept.contracts.sync(async () => true);
     expect((await record())?.paths).toEqual(["uploads"]);
   });
 });
