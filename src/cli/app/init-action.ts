@@ -11,8 +11,8 @@ import { EncodingError } from "../../base/text/decode-text-file.ts";
 import { describeWorkers } from "../../scheduler/commands/app-file/adopt-workers.ts";
 import { type AppDraft, detectProject } from "../../scheduler/commands/app-file/detect-project.ts";
 import { type Fields, ImportError, workerName } from "../../scheduler/commands/import/draft.ts";
-import { looksSecret } from "../../scheduler/commands/view/visible-changes.ts";
 import { findWorker } from "../../scheduler/shared/changes/find-worker.ts";
+import { hasUrlPassword } from "../../scheduler/shared/model/looks-secret.ts";
 import { isPlaceholder } from "../../scheduler/shared/model/processes.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { spellQuotedCommands } from "../context/tool-name.ts";
@@ -66,7 +66,7 @@ export async function init(
   const lacksDomain = !adopted && domains.length === 0;
   const all = [
     ...(lacksDomain ? ["Enter your site's name under `domains`."] : []),
-    ...(looksSecret("", text)
+    ...(hasUrlPassword(text)
       ? ["A command contains a password. Move it into a secret before you commit the file."]
       : []),
     ...notes,

@@ -15,6 +15,7 @@ import { latin1 } from "../../base/bytes.ts";
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
 import { isImportedSecret } from "../../scheduler/shared/changes/import-secrets.ts";
 import { keys, prefixes } from "../../scheduler/shared/model/keys.ts";
+import { nameLooksSecret } from "../../scheduler/shared/model/looks-secret.ts";
 
 /** Limit on the reads that one request of a user has in flight. */
 export const maxConcurrentReads = 32;
@@ -37,7 +38,7 @@ function isOwnSecret(key: string): boolean {
 /** A user who may not read the workers cannot learn their secrets, so names decide instead. */
 const secretsByName: Secrets = {
   revision: Number.POSITIVE_INFINITY,
-  has: (key) => isOwnSecret(latin1(key)) || /secret|passw|token|credential/i.test(latin1(key)),
+  has: (key) => isOwnSecret(latin1(key)) || nameLooksSecret(latin1(key), "key"),
 };
 
 /** Only this field is parsed, so that records of other releases are understood too. */

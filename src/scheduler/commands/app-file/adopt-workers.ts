@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { readSpecs } from "../../shared/changes/apply-workers.ts";
 import { prepareSecrets } from "../../shared/changes/import-secrets.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
+import { looksSecret } from "../../shared/model/looks-secret.ts";
 import { appOf, isOneOffName } from "../../shared/model/names.ts";
 import { isApp, processSpecs } from "../../shared/model/processes.ts";
 import type { WorkerRecord } from "../../shared/model/records.ts";
@@ -19,7 +20,6 @@ import {
 import { textOf } from "../../shared/store/record.ts";
 import type { Store } from "../../shared/store/store.ts";
 import type { Fields } from "../import/draft.ts";
-import { looksSecret } from "../view/visible-changes.ts";
 import { type AppFile, reservedFields, runOf } from "./app-file.ts";
 import type { AppDraft } from "./detect-project.ts";
 

@@ -5,6 +5,7 @@ import { isRecord } from "../../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../../base/operation-error.ts";
 import { check } from "../../shared/model/check.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
+import { looksSecret } from "../../shared/model/looks-secret.ts";
 import type { RequestedSpec } from "../../shared/model/worker-spec.ts";
 import { createRequestSchema } from "../api/worker-requests.ts";
 import { specOfRequest } from "../workers/spec-of-request.ts";
@@ -29,8 +30,6 @@ export interface ValidatedWorkers {
   readonly workers: ImportedWorker[];
   readonly refused: { readonly name: string; readonly reason: string }[];
 }
-
-const secretNamePattern = /(^|_)(PASS(WORD|WD)?|SECRET|TOKEN|KEY)$/i;
 
 export function validateDrafts(
   all: readonly Draft[],
@@ -93,7 +92,9 @@ function validateDraft(
     );
   }
   const spec = specOfRequest(check(createRequestSchema, minimalSpec, "the resulting worker"));
-  const secrets = Object.keys(spec.environment).filter((name) => secretNamePattern.test(name));
+  const secrets = Object.keys(spec.environment).filter((name) =>
+    looksSecret(name, spec.environment[name]),
+  );
   if (secrets.length > 0) {
     draft.notes.push(
       `any user who can view workers can read ${secrets.join(", ")}; to hide a value, store it under a key and list that key in \`secrets\` instead of \`environment\``,

@@ -4,23 +4,16 @@
 import { isDeepStrictEqual } from "node:util";
 import { isRecord } from "../../../base/encoding/try-parse-json.ts";
 import { releaseId } from "../../shared/model/artifact.ts";
+import { hideUrlPasswords, looksSecret } from "../../shared/model/looks-secret.ts";
 import { specsDiffer } from "../../shared/model/spec-changes.ts";
 import { changedSecrets } from "../../shared/model/spec-edits.ts";
 import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
 
-/** Names of variables whose values are hidden, although they are not declared as secrets. */
-const secretName = /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|AUTH|PRIVATE|SALT|DSN|WEBHOOK/i;
-const urlPassword = /(:\/\/[^/:@\s]*:)[^@\s]{1,1000}@/g;
 /** The query of an artifact's URL may hold a signature. */
 const urlQuery = /\?.+/s;
 const maxText = 200;
 
 type Variables = WorkerSpec["environment"];
-
-/** Whether a variable's name, or a password in its value, suggests that it is secret. */
-export function looksSecret(name: string, value = ""): boolean {
-  return secretName.test(name) || value.search(urlPassword) >= 0;
-}
 
 /** Returns one line for each changed field. Without `before`, it lists a new worker's main fields. */
 export function visibleChanges(before: WorkerSpec | undefined, spec: WorkerSpec): string[] {
@@ -90,7 +83,7 @@ function withoutSecrets(
   const text = JSON.stringify({ ...spec, artifact, environment, processes });
   // Commands and checks can contain URLs as well.
   return JSON.parse(text, (_, value) =>
-    typeof value === "string" ? value.replace(urlPassword, "$1(hidden)@") : value,
+    typeof value === "string" ? hideUrlPasswords(value) : value,
   );
 }
 
