@@ -58,11 +58,21 @@ export class RunScope {
 
   close() {
     this.endProcesses();
+    this.#awaitUnmounts();
     try {
       rmSync(this.folder, { recursive: true, force: true, maxRetries: 3 });
     } catch (error) {
       say(`could not remove ${this.folder}: ${error.message}`);
     }
+  }
+
+  /** A killed test's cleanup shell needs a moment to unmount its disks. This blocks the thread. */
+  #awaitUnmounts() {
+    const hasMounts = () =>
+      existsSync("/proc/mounts") &&
+      readFileSync("/proc/mounts", "utf8").includes(` ${this.folder}/`);
+    for (let waitedMs = 0; waitedMs < 10_000 && hasMounts(); waitedMs += 100)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
   }
 }
 
