@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { MockS3 } from "../../src/operations/backup/s3/testing/mock-s3.ts";
+import { isLong } from "../support/length.ts";
 import { until } from "../support/until.mjs";
 import { Client, Portal, prefix } from "./built-package.mjs";
 import { withAgent } from "./deployed-worker.mjs";
@@ -39,13 +40,27 @@ function setUptime(read) {
   syncBuiltinESMExports();
 }
 
+/**
+ * The releases since the second share their formats. Only a long run opens the recordings between the
+ * oldest and the newest of each name.
+ */
+function forThisRun(recordings) {
+  return recordings.filter(({ release, name }) => {
+    const peers = recordings.filter((other) => other.name === name && other.release > 1);
+    const isBetween =
+      peers.some((other) => other.release < release) &&
+      peers.some((other) => other.release > release);
+    return isLong || !isBetween;
+  });
+}
+
 const dataDirectories = releases().flatMap(({ number: release, folder: released }) =>
   readdirSync(join(released, "data"), { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => ({ release, name, packed: join(released, "data", name) })),
 );
 
-test.each(dataDirectories)(
+test.each(forThisRun(dataDirectories))(
   "a data directory of release $release opens intact: $name",
   { timeout: patienceMs },
   async ({ release, name, packed }) => {
@@ -83,7 +98,7 @@ const backups = releases()
     { ...recorded, name: "increments", verify: "backup verify", restore: "restore" },
   ]);
 
-test.each(backups)(
+test.each(forThisRun(backups))(
   "a backup of release $release verifies and restores completely: $name",
   { timeout: patienceMs },
   async ({ release, packed, name, verify, restore }) => {
@@ -104,7 +119,7 @@ const buckets = releases()
   .map(({ number: release, folder: released }) => ({ release, released }))
   .filter(({ released }) => existsSync(join(released, "s3")));
 
-test.each(buckets)(
+test.each(forThisRun(buckets))(
   "a backup series of release $release on S3 restores completely and continues",
   { timeout: patienceMs },
   async ({ release, released }) => {
@@ -134,7 +149,7 @@ test.each(buckets)(
   },
 );
 
-test.each(dataDirectories.filter(({ name }) => name === "deployed"))(
+test.each(forThisRun(dataDirectories).filter(({ name }) => name === "deployed"))(
   "an agent runs the worker that release $release deployed, and rolls it back",
   { timeout: patienceMs },
   async ({ release, packed }) => {

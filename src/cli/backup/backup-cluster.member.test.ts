@@ -20,7 +20,7 @@ import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 
 const [right, wrong] = ["balance=1000", "balance=9000"];
-const fast = { "unsafe-no-fsync": "true", "compact-hash-check-time": "1h" };
+const fast = { "unsafe-no-fsync": "true", "compact-hash-check-time": "1h", "bcrypt-cost": "4" };
 let folder: string;
 let backups: string;
 let running: Set<Portal>;
@@ -103,6 +103,25 @@ interface ClusterOptions {
   readonly later?: number;
 }
 
+/** The results of `takeSnapshots`, which the tests share. */
+const snapshots = new Map<number, { early: Buffer; sound: Buffer }>();
+
+async function takeSnapshots(later: number) {
+  const seed = await startSingle();
+  const save = async () => {
+    const path = newPath();
+    await ok("snapshot", "save", path, `--endpoints=${seed.url}`);
+    return readFile(path);
+  };
+  await seed.client.put("first", "1");
+  const early = await save();
+  await seed.client.put("account", right);
+  for (let i = 0; i < later; i++) await seed.client.put(`later/${i}`, "x");
+  const sound = await save();
+  await seed.stop();
+  return { early, sound };
+}
+
 /** Starts three members. The account is written at revision 3, and `early` is at revision 2. */
 async function startCluster({
   odd = 1,
@@ -110,14 +129,11 @@ async function startCluster({
   hiddenUrl,
   later = 10,
 }: ClusterOptions = {}) {
-  const [seed, early, sound, rotten] = [await startSingle(), newPath(), newPath(), newPath()];
-  await seed.client.put("first", "1");
-  await ok("snapshot", "save", early, `--endpoints=${seed.url}`);
-  await seed.client.put("account", right);
-  for (let i = 0; i < later; i++) await seed.client.put(`later/${i}`, "x");
-  await ok("snapshot", "save", sound, `--endpoints=${seed.url}`);
-  await seed.stop();
-  const bytes = (await readFile(sound)).subarray(0, -32);
+  const [early, sound, rotten] = [newPath(), newPath(), newPath()];
+  const saved = snapshots.get(later) ?? (await takeSnapshots(later));
+  snapshots.set(later, saved);
+  await Promise.all([writeFile(early, saved.early), writeFile(sound, saved.sound)]);
+  const bytes = Buffer.from(saved.sound.subarray(0, -32));
   bytes.write(wrong, bytes.indexOf(right));
   await writeFile(rotten, [bytes, createHash("sha256").update(bytes).digest()]);
   const urls = (await freePorts(7)).map((port) => `http://127.0.0.1:${port}`);
@@ -134,6 +150,8 @@ async function startCluster({
       "listen-peer-urls": peerUrl,
       "heartbeat-interval": "50",
       "election-timeout": "500",
+      // This check would delay the addition of a member by five seconds.
+      "strict-reconfig-check": "false",
       ...(isHidden && { "advertise-client-urls": hiddenUrl ?? (urls[6] as string) }),
     });
     const flags = Object.entries(identity).map(([name, value]) => `--${name}=${value}`);
