@@ -13,7 +13,7 @@ import {
 } from "./data-runs.ts";
 import { scenarios } from "./scenarios.ts";
 
-const maxSeeds = byLength({ short: 1, full: 10, long: lastTestedSeed.data });
+const maxSeeds = byLength({ short: 1, full: 15, long: lastTestedSeed.data });
 /** These numbers are prime, so that the sample has every kind of fault. */
 const strides = byLength({ short: [], full: [757], long: [41, 251] });
 /** The deploys of these scenarios crash, or lack their volume. */
