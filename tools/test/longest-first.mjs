@@ -7,6 +7,29 @@ import { withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
 
 /**
+ * V8 collects the whole heap after every 64 MB of buffers, and the heap of a shared process grows with
+ * each file that it has run. These tests allocate many buffers, so they run while the heaps are still
+ * small.
+ */
+const bufferTests = [
+  "src/scheduler/agent/forwarder/spool.test.ts",
+  "src/micro/transport/http-transport.test.ts",
+  "src/store/member/open-member.test.ts",
+  "src/store/member/repair/log/open-log.test.ts",
+  "src/store/storage/compat/copy-lmdb.test.ts",
+  "src/operations/salvage/salvage-model.test.ts",
+  "src/store/member/repair/database/database-rebuild.test.ts",
+  "src/store/member/repair/database/online-repair.test.ts",
+  "src/store/member/damage/damage-containment.test.ts",
+  "src/store/mvcc/store-steps.property.test.ts",
+  "test/fuzz/archive.test.ts",
+  "test/long-headers.member.test.ts",
+  "src/store/server/member-websockets.member.test.ts",
+  "src/store/server/open-streams.member.test.ts",
+  "test/grpc-proxy.member.test.ts",
+];
+
+/**
  * The long tests are listed by hand, because a fresh clone has no timings. The order alternates
  * tests that mostly wait with CPU-bound ones.
  */
@@ -16,9 +39,13 @@ export const longTests = [
   "test/security/attacks.",
   "test/scheduler/",
   "test/cluster/failpoints.",
+  "test/operate.",
+  ...bufferTests,
+  "src/cli/backup/backup-cluster.member.test.ts",
+  "src/operations/statefulset/start-pod.member.test.ts",
   "sim/",
   "test/dashboard/",
-  "test/operate.",
+  "test/released/",
   "test/cluster/",
 ];
 
