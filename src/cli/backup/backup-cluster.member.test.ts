@@ -107,19 +107,14 @@ interface ClusterOptions {
 const snapshots = new Map<number, { early: Buffer; sound: Buffer }>();
 
 async function takeSnapshots(later: number) {
-  const seed = await startSingle();
-  const save = async () => {
-    const path = newPath();
-    await ok("snapshot", "save", path, `--endpoints=${seed.url}`);
-    return readFile(path);
-  };
+  const [seed, early, sound] = [await startSingle(), newPath(), newPath()];
   await seed.client.put("first", "1");
-  const early = await save();
+  await ok("snapshot", "save", early, `--endpoints=${seed.url}`);
   await seed.client.put("account", right);
   for (let i = 0; i < later; i++) await seed.client.put(`later/${i}`, "x");
-  const sound = await save();
+  await ok("snapshot", "save", sound, `--endpoints=${seed.url}`);
   await seed.stop();
-  return { early, sound };
+  return { early: await readFile(early), sound: await readFile(sound) };
 }
 
 /** Starts three members. The account is written at revision 3, and `early` is at revision 2. */
