@@ -1,100 +1,31 @@
-// Tests the commands for apps against a real store and deploy port, without a planner or agent.
+// Tests the commands that deploy, inspect and operate an app.
 
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { silentLogger } from "../../base/log/logger.ts";
-import { Client } from "../../client/index.ts";
-import { ManualClock } from "../../io/testing/manual-clock.ts";
-import { Portal } from "../../portal.ts";
+import { describe, expect, test } from "vitest";
 import { readArtifact } from "../../scheduler/shared/artifacts/stored-artifacts.ts";
-import { findWorker } from "../../scheduler/shared/changes/find-worker.ts";
 import { type Artifact, storedName } from "../../scheduler/shared/model/artifact.ts";
 import { keys } from "../../scheduler/shared/model/keys.ts";
 import { processSpecs } from "../../scheduler/shared/model/processes.ts";
-import type { WorkerRecord } from "../../scheduler/shared/model/records.ts";
-import { changedSettings } from "../../scheduler/shared/model/spec-edits.ts";
-import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
-import { textOf } from "../../scheduler/shared/store/record.ts";
-import { putJson, type Store } from "../../scheduler/shared/store/store.ts";
+import { putJson } from "../../scheduler/shared/store/store.ts";
 import { runCommandLine } from "../cli.ts";
-import { openDeployServer } from "../server/deploy-server.ts";
 import { testIo } from "../testing/test-io.ts";
+import { useAppWorld, web } from "./testing/app-world.ts";
 
-const root = mkdtempSync(join(tmpdir(), "portal-app-"));
-const cleanups: (() => unknown)[] = [() => rmSync(root, { recursive: true })];
-let store: Store;
-let operator: Record<string, string>;
-
-beforeAll(async () => {
-  const portal = await Portal.start({ memory: true });
-  const client = new Client({ endpoints: portal.endpoints });
-  store = new ClientStore(client);
-  operator = { PORTAL_ENDPOINTS: portal.endpoints.join() };
-  const dependencies = { store, clock: new ManualClock(), log: silentLogger };
-  const server = await openDeployServer({ host: "127.0.0.1", port: 0 }, dependencies);
-  cleanups.unshift(
-    server.close,
-    () => client.close(),
-    () => portal.close(),
-  );
-});
-afterAll(async () => {
-  for (const cleanup of cleanups) await cleanup();
-});
-
-async function run(line: string, env = operator, stdin = "", isTTY = false) {
-  const { io, out, err } = testIo({ env, stdin });
-  const waits = /^(deploy|rollback|secrets (set|unset|import)|worker deploy)/.exec(line)?.[0];
-  const words = (waits ? line.replace(waits, `${waits} --no-wait`) : line).split(" ");
-  const exitCode = await runCommandLine(words, {
-    ...io,
-    stdin: Object.assign(io.stdin, { isTTY }),
-  });
-  return { exitCode, out: out().trim(), all: out() + err() };
-}
-
-async function succeed(...words: Parameters<typeof run>) {
-  const { exitCode, all } = await run(...words);
-  expect(exitCode, all).toBe(0);
-  return all;
-}
-
-async function fail(...words: Parameters<typeof run>) {
-  const { exitCode, all } = await run(...words);
-  expect(exitCode, all).not.toBe(0);
-  return all;
-}
-
-/** Creates a project and a token, and enters the project's directory until the test ends. */
-async function project(app: string, settings?: string) {
-  const directory = join(root, app);
-  mkdirSync(join(directory, "src"), { recursive: true });
-  const before = process.cwd();
-  process.chdir(directory);
-  onTestFinished(() => process.chdir(before));
-  const write = (name: string, content: string) => writeFileSync(join(directory, name), content);
-  const configure = (lines: string) => write("portal.yaml", `app: ${app}\n${lines}`);
-  if (settings) configure(settings);
-  const token = { PORTAL_TOKEN: (await run(`token create ${app}`)).out };
-  return { directory, write, configure, token };
-}
-
-const web = "processes:\n  web: npm start\n";
-const recordOf = async (name: string) => (await findWorker(store, name))?.record as WorkerRecord;
-const specOf = async (name: string) => (await recordOf(name)).spec;
-const keysUnder = async (prefix: string) =>
-  (await store.read([prefix])).entries.map((it) => it.key);
-
-async function secretsOf(name: string) {
-  const pairs = Object.entries((await specOf(name)).secrets).map(async ([variable, key]) => [
-    variable,
-    (await store.readKeys([key])).entries.map(textOf).join(),
-  ]);
-  return Object.fromEntries(await Promise.all(pairs));
-}
+const {
+  root,
+  operator,
+  run,
+  succeed,
+  fail,
+  project,
+  recordOf,
+  specOf,
+  keysUnder,
+  secretsOf,
+  store,
+} = useAppWorld();
 
 test("status shows a token's app without secret values, and lists all apps elsewhere", async () => {
   const settings = `domains: [seen.test]\nbuild: make\n${web}`;
@@ -120,7 +51,7 @@ describe("deploy", () => {
     process.chdir("src");
     expect(await succeed("deploy")).toContain("visitors cannot reach truth");
     const code = await text(
-      readArtifact(store, storedName((await specOf("truth")).artifact as Artifact)),
+      readArtifact(store(), storedName((await specOf("truth")).artifact as Artifact)),
     );
     expect([code.includes("the code"), code.includes("hunter2")]).toEqual([true, false]);
     configure(web);
@@ -175,7 +106,7 @@ describe("an app with several processes", () => {
     await succeed("deploy", made.token);
     const main = await recordOf(app);
     for (const spec of processSpecs(main.spec))
-      await store.commit([], [putJson(keys.worker(spec.name), { ...main, spec })]);
+      await store().commit([], [putJson(keys.worker(spec.name), { ...main, spec })]);
     return made;
   }
 
@@ -321,7 +252,7 @@ test("`secrets set` succeeds if the rollback of a concurrent deploy keeps the va
   const record = { ...(await recordOf("racing")), generation: 3, stopped: true };
   const rollback = { generation: 3, takesBack: 2, state: "rolled-back", message: "no migration" };
   const deployment = { ...rollback, startedAt: 0, progressAt: 0, history: [] };
-  await store.commit(
+  await store().commit(
     [],
     [putJson(keys.worker("racing"), record), putJson(keys.deployment("racing"), deployment)],
   );
@@ -361,126 +292,4 @@ test("maintenance starts no generation, and outlasts a deploy and a rollback", a
   expect(await fail("maintenance on --app closed", (await project("third")).token)).toContain(
     "may not",
   );
-});
-
-describe("init", () => {
-  test("takes the token's app, and never overwrites a file", async () => {
-    const { token, write, directory } = await project("fresh");
-    write("package.json", '{ "scripts": { "start": "node a.js" } }');
-    await succeed("secrets set A=1", token);
-    await succeed("init --domain https://Fresh.test/", token);
-    await succeed("deploy", token);
-    expect(await specOf("fresh")).toMatchObject({
-      site: { domains: ["fresh.test"] },
-      buildCommand: "npm install",
-    });
-    write("portal.yaml", "mine");
-    expect(await fail("init", token)).toContain("already exists");
-    expect(readFileSync(join(directory, "portal.yaml"), "utf8")).toBe("mine");
-  });
-
-  test("turns a site and its siblings into an app that loses nothing", async () => {
-    const { token, directory, configure } = await project("old");
-    const deploy = (name: string, flags: string, secrets = "") =>
-      succeed(`worker deploy ${name} ${directory} --secret-file - ${flags}`, token, secrets);
-    const site = "--domain old.test --keep data --check /up -n 2 --exclude tmp --memory-max 64MiB";
-    await deploy(
-      "old",
-      `${site} MODE=live API_TOKEN=hunter2 DB=pg://a:hunter2@b -- npm start`,
-      "A=1",
-    );
-    await deploy("old.job", "dataOf=old MODE=batch --schedule @daily -- node job.js", "A=2\nB=3");
-    await deploy("old.db", "--keep files -- ./db");
-    expect(await fail("init", token)).toContain("old and old.job have different values of A");
-    await succeed("worker set old.job --secret-file -", token, "A=1");
-
-    configure(web);
-    const losses = "the domain old.test, the kept path data, the variable MODE";
-    expect(await fail("deploy", token)).toContain(`old would lose ${losses}`);
-    rmSync(join(directory, "portal.yaml"));
-
-    const [before, job] = [await specOf("old"), await specOf("old.job")];
-    expect(await succeed("init", token)).toContain("old.db stays a separate worker");
-    expect(readFileSync(join(directory, "portal.yaml"), "utf8")).not.toContain("hunter2");
-    await succeed("deploy", token);
-    const { spec, exclude } = await recordOf("old");
-    expect(await secretsOf("old")).toEqual({
-      A: "1",
-      B: "3",
-      API_TOKEN: "hunter2",
-      DB: "pg://a:hunter2@b",
-    });
-    expect(changedSettings(before, spec).join()).toBe(
-      "environment.API_TOKEN,environment.DB,secrets.API_TOKEN,secrets.DB,secrets.B,processes",
-    );
-    expect([spec.count, exclude]).toEqual([2, [".env", "tmp"]]);
-    const { run, schedule, environment } = job;
-    expect(processSpecs(spec)).toMatchObject([{ name: "old.job", run, schedule, environment }]);
-  });
-});
-
-describe("destroy", () => {
-  const keepData = (name: string) =>
-    store.commit([], [putJson(keys.data(name), { agent: "one", identity: "1" })]);
-
-  test("leaves nothing for a later app of that name, and can be repeated", async () => {
-    const { token } = await project("gone", web);
-    await succeed("secrets set KEY=old", token);
-    await succeed("secrets set KEY=new", token);
-    await succeed("deploy", token);
-    await succeed("secrets set --app gone2 --create KEY=other");
-    await keepData("gone");
-    expect(await fail("destroy --yes", token)).toContain("sudo portal destroy --app gone");
-    expect(await fail("destroy")).toContain("--yes");
-    expect(await fail("destroy", operator, "n\n", true)).toContain("nothing was changed");
-    await succeed("destroy", operator, "y\nn\nn\n", true);
-    expect(await fail("secrets list", token)).toContain("revoked");
-    expect(await keysUnder("secrets/gone/")).toEqual([]);
-    const { entries } = await store.read(["secrets/.deleted/gone/"]);
-    expect(entries.map((it) => [textOf(it), it.key.endsWith(".current")]).sort()).toEqual([
-      ["new", true],
-      ["old", false],
-    ]);
-    await succeed("destroy --yes");
-    expect(await secretsOf("gone2")).toEqual({ KEY: "other" });
-    expect(await fail("deploy")).toContain("--reuse-data");
-    await succeed("deploy --reuse-data");
-    expect(await secretsOf("gone")).toEqual({});
-  });
-
-  test("finishes after the worker is gone, and spares secrets that another app uses", async () => {
-    await project("half", web);
-    await succeed("secrets set KEY=value");
-    await succeed(`worker create user --secret KEY=${(await specOf("half")).secrets.KEY} -- a`);
-    await succeed("worker delete half");
-    expect(await fail("destroy --yes")).toContain("used by user");
-    await succeed("worker delete user");
-    await succeed("destroy --yes --delete-secrets");
-    expect([await keysUnder("secrets/half"), await keysUnder("secrets/.deleted/half")]).toEqual([
-      [],
-      [],
-    ]);
-    expect(await succeed("token list")).not.toContain("half");
-  });
-
-  test("a second token before the first deploy is not a reason to destroy the app", async () => {
-    await succeed("token create twice");
-    const warning = await succeed("token create twice");
-    expect(warning).toMatch(/1 earlier token\. .*portal token list.*portal token revoke ID/);
-    expect(warning).not.toContain("destroy");
-  });
-
-  test("a new token does not get the secrets of a deleted worker", async () => {
-    const { directory } = await project("sold");
-    const deploy = `worker deploy sold ${directory} --secret-file - -- a`;
-    await succeed(deploy, operator, "KEY=value");
-    await keepData("sold");
-    expect(await succeed("token create sold")).not.toContain("deleted app");
-    await succeed("worker delete sold");
-    expect(await succeed("token create sold")).toMatch(
-      /Moved the secrets.*2 earlier tokens.*token revoke.*kept data of sold.*destroy/s,
-    );
-    expect(await keysUnder("secrets/sold/")).toEqual([]);
-    expect(await succeed(deploy)).toContain("kept data of an earlier worker");
-  });
 });

@@ -1,46 +1,8 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: the imported formats use this syntax for variables.
-
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { homedir, tmpdir } from "node:os";
-import { dirname, join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { homedir } from "node:os";
+import { describe, expect, test } from "vitest";
 import { parseCalendar } from "../../scheduler/commands/import/systemd-unit.ts";
 import { nextRunAt } from "../../scheduler/commands/view/schedule-view.ts";
-import { runCommandLine } from "../cli.ts";
-import { testIo } from "../testing/test-io.ts";
-
-const root = mkdtempSync(join(tmpdir(), "portal-import-"));
-afterAll(() => rmSync(root, { recursive: true }));
-
-/**
- * Writes the files to a new directory and imports the first one. A null value is a file that does
- * not exist. In the result, the directory's path is replaced by HERE.
- */
-async function imported(files: Record<string, string | Buffer | null>, ...flags: string[]) {
-  const folder = mkdtempSync(join(root, "app"));
-  for (const [name, content] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    if (content !== null)
-      writeFileSync(join(folder, name), content, {
-        mode: name.startsWith("path/") ? 0o755 : 0o644,
-      });
-  }
-  const { io, out, err } = testIo({ env: { GIVEN: "given", PATH: join(folder, "path") } });
-  const file = join(folder, Object.keys(files)[0]!);
-  const exitCode = await runCommandLine(
-    ["worker", "import", file, "--dry-run", "-w", "json", ...flags],
-    io,
-  );
-  const { workers = [], notes } = JSON.parse(out().replaceAll(folder, "HERE") || "{}");
-  return {
-    exitCode,
-    err: err(),
-    workers,
-    notes,
-    spec: workers[0]?.spec,
-    workerNotes: String(workers[0]?.notes),
-  };
-}
+import { imported } from "./testing/imported.ts";
 
 describe("pm2", () => {
   const app = (fields: object, ...flags: string[]) =>
@@ -400,72 +362,4 @@ services:
     expect(spec.run.command).toEqual(["serve", "a b", "$HOME"]);
     expect([exitCode, err]).toEqual([1, expect.stringContaining("setup was not imported")]);
   });
-});
-
-test.each([
-  ["PROCFILE", "# für uns\na: echo é\n"],
-  ["A.CONF", "; für uns\n[program:a]\ncommand=echo é\n"],
-  ["A.SERVICE", "# für uns\n[Service]\nExecStart=echo é\n"],
-  ["A.JS", "// für uns\nmodule.exports = { name: 'a', script: 'echo é' }\n"],
-  ["A.YML", "# für uns\nservices:\n  a:\n    command: echo é\n"],
-])("reads %s with other encodings and line endings", async (name, text) => {
-  const read = (content: string, encoding: BufferEncoding) =>
-    imported({ [name]: Buffer.from(content, encoding) });
-  const { spec } = await read(text, "utf8");
-  expect(JSON.stringify(spec.run)).toContain("é");
-  expect((await read(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le")).spec).toEqual(spec);
-  expect((await read(text.replace("é", "e"), "latin1")).exitCode).toBe(0);
-  expect((await read(text, "latin1")).err).toContain("not UTF-8");
-});
-
-test.each([
-  ["a.txt", "hello", "cannot detect the format"],
-  ["a.hcl", 'job "a" {\n}', "is a Nomad job"],
-  ["Procfile", "", "no programs were found"],
-  ["a.js", "throw new Error('no')", "executing the file failed: Error: no"],
-  ["a.json", '{"apps": [{"script": "a.js"', "neither JSON nor YAML"],
-  ["a.json", '[{"script": "a.js"}, {"script": "a.py"}]', 'both be named "a"'],
-  ["a.conf", '[program:a]\ncommand=a "b', "is not closed"],
-  ["a.conf", "[program:a]\ncommand=%(ENV_NO)s", "set NO for the import"],
-  ["a.conf", "[program:a]\ncommand=a\nnumprocs=many", 'numprocs has the invalid value "many"'],
-  ["a.service", "[Service]\nType=forking\nExecStart=/a", "Type=forking is not supported"],
-  ["a.yml", "services:\n  a:\n    image: ${NO:?say which}", "NO is required: say which"],
-])("rejects %s containing %j", async (name, text, message) => {
-  const { exitCode, err } = await imported({ [name]: text });
-  expect(err).toContain(message);
-  expect(exitCode).not.toBe(0);
-});
-
-test.each([
-  ["a.json", '{"apps": [\n/* a\nb */ {"script": "a.js" "name": "a"}]}'],
-  ["a.js", "#!/usr/bin/env node\nmodule.exports = { a: 1\nb: 2 };\n"],
-  ["a.js", "module.exports = {\napps: [],\n"],
-  ["a.mjs", 'import { a } from "a";\nexport default { a: import.meta.url, b: 1\nc: 2 };\n'],
-  ["Procfile", "\n\nweb"],
-  ["a.conf", "[program:a]\n\ncommand"],
-  ["a.conf", '[program:a]\n\ncommand=%(here)s/a\n  "b'],
-  ["a.conf", "[program:a]\ncommand=a\nenvironment=A"],
-  ["a.service", '[Service]\n# a\nExecStart=/a \\\n# b\n"c'],
-  ["a.service", '[Service]\nEnvironment=A=1\nEnvironment="B\nExecStart=/a'],
-  ["a.service", "[Service]\nExecStart=/a\nUser nobody"],
-  ["a.yml", "services:\n  a:\n\timage: a"],
-  ["a.yml", "services:\n  a:\n    image: *missing"],
-  ["a.yml", "services:\n  a:\n    image: ${A"],
-  ["a.yml", 'services:\n  a:\n    command: $GIVEN "b'],
-])("names the line of the syntax error in %s containing %j", async (name, text) => {
-  const { err, notes } = await imported({ [name]: text });
-  expect(err + notes).toMatch(/line 3\b/);
-});
-
-test("names the other file that contains a syntax error", async () => {
-  const unit = { "a.service": "[Service]\n", "a.service.d/b.conf": '[Service]\nExecStart=/a "' };
-  expect((await imported(unit)).err).toMatch(/line 2 of .*b\.conf/);
-  const project = { "a.yml": "services:\n  a:\n    image: a", ".env": "A=1\nB=${A" };
-  expect((await imported(project)).err).toMatch(/line 2 of .*\.env/);
-});
-
-test("names the line of an alias without an anchor in a worker file", async () => {
-  const { io, err } = testIo({ stdin: "name: a\nrun: *missing\n" });
-  await runCommandLine(["worker", "apply", "-"], io);
-  expect(err()).toContain("*missing on line 2 has no anchor");
 });
