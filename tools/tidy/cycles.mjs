@@ -1,7 +1,6 @@
 // Finds import cycles between files and between sibling folders, including those through type-only
 // and dynamic imports. These are the only rules that need all files at once.
 import { posix } from "node:path";
-import { toleratedCycles } from "./layers.mjs";
 import { isProductCode } from "./rules.mjs";
 import { importsOf } from "./source-text.mjs";
 
@@ -38,8 +37,7 @@ function checkFolders(imports) {
     .flatMap((entry) => {
       const siblings = siblingsOf(entry.path, entry.target);
       return siblings === undefined ? [] : [{ ...entry, ...siblings }];
-    })
-    .filter(({ from }) => !toleratedCycles.some((folder) => from.startsWith(`${folder}/`)));
+    });
   return findCycles(edges).map((cycle) => {
     const [{ path, line, from }] = cycle;
     const steps = cycle.map((edge) => `\n  ${edge.path}:${edge.line} imports ${edge.target}`);

@@ -168,9 +168,6 @@ export const insides = {
   },
 };
 
-/** Folders that still contain cycles between subfolders. */
-export const toleratedCycles = [];
-
 /**
  * Additional folders from which only types may be imported. Types from folders reachable through
  * `layers` are always allowed.
