@@ -194,7 +194,7 @@ export class PlanWorld {
     }
   }
 
-  /** Lets the functions of control/ change this world's store. */
+  /** Lets the commands change this world's store. */
   get author(): Author {
     const { store } = this;
     const client: Pick<Store, "read" | "readKeys" | "commit"> = {

@@ -77,8 +77,8 @@ export const revisionRecordSchema = z.object({
   by: z.string(),
   /**
    * Free-text description of the change, such as "created", "changed", "restarted" or "rolled back
-   * to 3". workers/roll-back.ts recognizes "rolled back to N", "redeployed" and "changed,
-   * overriding FIELDS", so these must stay.
+   * to 3". worker-history.ts and roll-back.ts recognize "rolled back to N", "redeployed" and
+   * "changed, overriding FIELDS", so these must stay.
    */
   reason: z.string(),
   commit: gitCommitSchema.optional(),

@@ -4,7 +4,8 @@ import { PlanWorld } from "../../planner/testing/plan-world.ts";
 import { readMetrics } from "./metrics.ts";
 
 const read = (world: PlanWorld) => readMetrics(world.author.store, world.wallMs);
-const file = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
+const file = (path: string) =>
+  readFileSync(new URL(`../../../../${path}`, import.meta.url), "utf8");
 
 test("reports crashing services, failed jobs, blocked schedules and agents", async () => {
   const world = new PlanWorld();
