@@ -8,13 +8,16 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { root } from "../../../tools/support.mjs";
 import { binary } from "../binaries.mjs";
 import { namespacePrefix } from "./network-namespace.mjs";
 import { spawnTogether } from "./process-group.mjs";
 
+/** This is outside the temporary directory, which is removed at the end of a run. */
+const testFolders = join(root, "test/interop/.cache/go-tests");
 /**
  * Some of etcd's tests hang instead of failing. The limit is below Vitest's timeout, so that the
  * failure shows their output. TestAuthority starts etcdctl 2,000 times and needs minutes.
@@ -41,7 +44,8 @@ export function patternOf(name) {
 
 /** Creates a directory for the current attempt of the Vitest test that `context` belongs to. */
 export function createTestFolder(context) {
-  const folder = mkdtempSync(join(tmpdir(), "portal-go-test-"));
+  mkdirSync(testFolders, { recursive: true });
+  const folder = mkdtempSync(join(testFolders, "test-"));
   context.onTestFinished(({ task }) => {
     if (process.env.PORTAL_TEST_KEEP) console.log(`The files of ${task.name} are in ${folder}`);
     else if (task.result.state !== "fail") rmSync(folder, { recursive: true, force: true });
@@ -91,6 +95,15 @@ export class GoTestRun {
       const [, verdict, name] = /^ *--- (PASS|FAIL|SKIP): (\S+) \([\d.]+s\)/.exec(line) ?? [];
       if (verdict !== undefined) this.verdicts.set(name, verdict);
     }
+  }
+
+  /** Returns the output of a top-level test and its subtests. */
+  linesOf(name) {
+    let current;
+    return this.lines.filter((line) => {
+      current = /^=== (?:RUN|NAME|CONT) +([^/]+)/.exec(line)?.[1] ?? current;
+      return current === name;
+    });
   }
 
   /**

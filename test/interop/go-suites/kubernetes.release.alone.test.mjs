@@ -16,6 +16,11 @@ const expectedSkips =
   /^TestLists\/.*\/test_List_with_limit_at_resource_version_0(_match=NotOlderThan)?$/;
 /** This test allows a server that has just started only 100 ms for each compaction cycle. */
 const alone = /^TestCompact$/;
+/**
+ * The watch cache records in a global variable that its server supports progress requests. Its tests
+ * assume that an earlier test has set the variable, so this short one runs in each of their processes.
+ */
+const primers = { cacher: "TestCreateWithKeyExist" };
 const serverName = isOnEtcd ? "etcd" : "Portal";
 const canOverlap = hasNetworkNamespaces();
 
@@ -35,7 +40,7 @@ describe.each(Object.keys(packages))("%s", (packageName) => {
     describe(title, () => {
       for (const [name, subtests] of Object.entries(tests)) {
         test(name, { concurrent: canOverlap && !alone.test(name) }, async (context) => {
-          const found = await runTest(context, program, name);
+          const found = await runTest(context, program, name, primers[packageName]);
           context.expect(found).toEqual({ subtests, servers, unexpectedSkips: [] });
         });
       }
@@ -44,18 +49,20 @@ describe.each(Object.keys(packages))("%s", (packageName) => {
 });
 
 /** Throws unless the test passes. Resolves to what it ran, and to the kinds of server it started. */
-async function runTest(context, program, name) {
-  const folder = createTestFolder(context);
-  const run = await runGoTests(program, [`-test.run=${patternOf(name)}`], {
-    folder,
-    env: { TEST_SERVER: isOnEtcd ? binary("etcd") : join(root, "bin/etcd"), TMPDIR: folder },
+async function runTest(context, program, name, primer = name) {
+  const run = await runGoTests(program, [`-test.run=${patternOf(primer)}|${patternOf(name)}`], {
+    folder: createTestFolder(context),
+    env: { TEST_SERVER: isOnEtcd ? binary("etcd") : join(root, "bin/etcd") },
   });
   run.assertVerdict(name);
-  const servers = run.lines.flatMap((line) => /(?<=: the test server is )\w+$/.exec(line) ?? []);
+  const subtests = [...run.verdicts].filter(([subtest]) => subtest.startsWith(`${name}/`));
+  const servers = run
+    .linesOf(name)
+    .flatMap((line) => /(?<=: the test server is )\w+$/.exec(line) ?? []);
   return {
-    subtests: run.verdicts.size - 1,
+    subtests: subtests.length,
     servers: [...new Set(servers)],
-    unexpectedSkips: [...run.verdicts]
+    unexpectedSkips: subtests
       .filter(([subtest, verdict]) => verdict === "SKIP" && !expectedSkips.test(subtest))
       .map(([subtest]) => subtest),
   };
