@@ -112,8 +112,19 @@ export class GoTestRun {
    */
   assertVerdict(name, allowed = ["PASS"]) {
     const verdict = this.verdicts.get(name) ?? "no verdict";
-    if (allowed.includes(verdict) && this.#ending === 0) return;
+    if (allowed.includes(verdict) && (this.#ending === 0 || this.#endedBeforeItsServer())) return;
     this.fail(`${name} reported ${verdict}, and its program ended with ${this.#ending}`);
+  }
+
+  /**
+   * Some of etcd's tests send SIGTERM to a server and return at once. etcd's programs look for leaked
+   * goroutines after their last test, and then find the ones that wait for that server.
+   */
+  #endedBeforeItsServer() {
+    const report = this.lines.indexOf("Unexpected goroutines running after all test(s).");
+    if (this.#ending !== 1 || this.lines[report - 1] !== "PASS") return false;
+    const creators = this.lines.slice(report).filter((line) => line.startsWith("created by "));
+    return creators.every((line) => line.includes("/expect.NewExpect"));
   }
 
   /** Throws an error that quotes the end of the output, without routine log lines. */
