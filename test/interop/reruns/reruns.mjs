@@ -35,9 +35,9 @@ export const reruns = {
     "test/dashboard/first-page.process.test.ts",
     "test/dashboard/key-browser.process.test.ts",
   ]),
-  // The last test of each of these files enables authentication.
+  // The last test of each of these files enables authentication, and expects a single member.
   "interop-release:dashboard-users": {
-    ...onEtcd(3, [
+    ...onEtcd(1, [
       "src/dashboard/server/session-routes.member.test.ts",
       "test/dashboard/page.process.test.ts",
     ]),
