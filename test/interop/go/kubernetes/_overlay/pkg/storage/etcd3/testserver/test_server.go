@@ -67,7 +67,7 @@ func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
 	endpoints := types.URLs(config.AdvertiseClientUrls).StringSlice()
 	security, err := config.ClientTLSInfo.ClientConfig()
 	check(t, err)
-	// kubernetes.mjs reads this line to verify which server the tests ran against.
+	// The Vitest suite reads this line to verify which server the tests ran against.
 	t.Log("the test server is", identify(t, endpoints[0], security, exited))
 	client, err := kubernetes.New(clientv3.Config{Endpoints: endpoints, TLS: security, Logger: zap.NewNop()})
 	check(t, err)
