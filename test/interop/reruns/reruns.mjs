@@ -44,7 +44,7 @@ export const reruns = {
     env: { PORTAL_TEST_ALONE: "1" },
   },
   "interop-release:etcd3": {
-    include: ["test/interop/etcd3.test.mjs"],
+    include: existing(["test/interop/etcd3.test.mjs"]),
     setupFiles: ["test/interop/reruns/use-grpc-js-layer.mjs"],
   },
   ...(process.env.PORTAL_TEST_LENGTH === "long" && {
