@@ -9,14 +9,7 @@ import { allKeys, Client, op } from "../../dist/src/client/index.js";
 import { mainScript } from "../support/servers.mjs";
 import { until } from "../support/until.mjs";
 import { binary } from "./binaries.mjs";
-import {
-  cheapPasswords,
-  closedEndpoint,
-  runProgram,
-  startProgram,
-  startServerForTest,
-  temporaryPaths,
-} from "./fixtures.mjs";
+import { cheapPasswords, closedEndpoint, runProgram, startProgram, startServerForTest, temporaryPaths } from "./fixtures.mjs";
 
 const newPath = temporaryPaths("migrate");
 
@@ -112,7 +105,8 @@ test("migrates maximum-size values, and to a destination with a lower --max-txn-
   const most = 1.5 * 1024 * 1024 - 120;
   for (let i = 0; i < 3; i++) await a.put(`large/${i}`, Buffer.alloc(most, i));
   const pair = { source, destination, a, b };
-  const migration = migrate(pair);
+  // A busy machine can need more than the default 5 s to read these values.
+  const migration = migrate(pair, "--command-timeout=60s");
   await migration.waitFor(/caught up with the source/);
   await a.put("large/later", Buffer.alloc(most, 7));
   for (let i = 0; i < 50; i++) await a.delete(`k/${i}`);

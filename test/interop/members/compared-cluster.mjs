@@ -119,6 +119,15 @@ export class ComparedCluster {
     return until("the cluster has a leader", isServing);
   }
 
+  /** Waits until `observer` reports that its connection to `peer` is active, or that it is not. */
+  waitForConnection(observer, peer, isActive) {
+    const gauge = new RegExp(`^etcd_network_active_peers.*Remote="${this.id(peer)}".* 1$`, "m");
+    return until(`${peer.name} is ${isActive ? "active" : "inactive"}`, async () => {
+      const response = await fetch(`${observer.client}/metrics`);
+      return gauge.test(await response.text()) === isActive;
+    });
+  }
+
   /** Waits up to 60 s for a member to exit, and returns its exit status. */
   async waitForExit(member) {
     const server = this.servers.get(member.name);

@@ -38,10 +38,18 @@ const hashOnly = (text) => {
 
 /** Each step acts on the cluster, in this order, and resolves to the text to compare. */
 const changes = {
-  // This step must come first, while the connections are less than 5 s old.
   "add before the peers have been connected for 5 s": async (cluster) => {
     await cluster.start([m0, m1, m2], [m0, m1, m2], "new");
-    return cluster.ctl(add(m3));
+    // On a busy machine, the start alone takes over 5 s. A restart renews a follower's connections.
+    const follower = await cluster.follower();
+    const observer = follower === m0 ? m1 : m0;
+    await cluster.kill(follower);
+    await cluster.waitForConnection(observer, follower, false);
+    await cluster.start([follower], [m0, m1, m2], "new", false);
+    await cluster.waitForConnection(observer, follower, true);
+    const output = await cluster.ctl(add(m3), observer);
+    await cluster.waitForLeader(follower);
+    return output;
   },
   "members of a new cluster": (cluster) => cluster.ctl(["member", "list"]),
   "members as JSON": (cluster) => cluster.ctl(["member", "list", "-w", "json"]),
