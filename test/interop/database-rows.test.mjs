@@ -1,6 +1,7 @@
 // Checks that etcd's database files survive a round trip through Portal. A snapshot from a real
 // etcd is imported into a Portal database and exported again. Every row of every bucket, and the
 // history hash, must be unchanged.
+
 import { beforeAll, describe, test } from "vitest";
 import { Random } from "../../dist/src/base/random.js";
 import { systemDisk as disk } from "../../dist/src/io/disk/disk.js";
@@ -12,6 +13,7 @@ import { BboltFile } from "../../dist/src/store/storage/bbolt/bbolt-file.js";
 import { LsmDatabaseFiles } from "../../dist/src/store/storage/lsm/lsm-database-files.js";
 import { ctl, putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
 import { connect } from "../support/etcd-client.mjs";
+import { until } from "../support/until.mjs";
 import { binary } from "./binaries.mjs";
 import { closedEndpoint, startServer, temporaryPaths } from "./fixtures.mjs";
 
@@ -22,6 +24,9 @@ let client;
 beforeAll(async () => {
   server = await startServer("etcd");
   client = connect(server.endpoint);
+  // etcd writes its version rows shortly after it has started to serve.
+  const storageVersion = async () => (await client.call("status")).storageVersion;
+  await until("etcd has a storage version", async () => /^3\.7/.test(await storageVersion()));
   return () => {
     client.close();
     return server.stop();

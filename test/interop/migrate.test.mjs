@@ -9,7 +9,14 @@ import { allKeys, Client, op } from "../../dist/src/client/index.js";
 import { mainScript } from "../support/servers.mjs";
 import { until } from "../support/until.mjs";
 import { binary } from "./binaries.mjs";
-import { cheapPasswords, closedEndpoint, runProgram, startProgram, startServerForTest, temporaryPaths } from "./fixtures.mjs";
+import {
+  cheapPasswords,
+  closedEndpoint,
+  runProgram,
+  startProgram,
+  startServerForTest,
+  temporaryPaths,
+} from "./fixtures.mjs";
 
 const newPath = temporaryPaths("migrate");
 

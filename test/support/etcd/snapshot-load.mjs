@@ -2,10 +2,13 @@
 // keys, a compaction, leases with keys, users and roles.
 import { execFileSync } from "node:child_process";
 
+/** The defaults of 2 s and 5 s are too short for a busy machine. */
+const timeouts = ["--dial-timeout=60s", "--command-timeout=60s"];
+
 /** Runs etcdctl without credentials and returns its output. */
 export function ctl(etcdctl, endpoint, ...args) {
   const options = { encoding: "utf8", maxBuffer: 1 << 26, stdio: ["ignore", "pipe", "pipe"] };
-  return execFileSync(etcdctl, [`--endpoints=${endpoint}`, ...args], options);
+  return execFileSync(etcdctl, [`--endpoints=${endpoint}`, ...timeouts, ...args], options);
 }
 
 /**
