@@ -21,7 +21,7 @@ async function simulateMember(seed) {
 }
 
 async function checkModel() {
-  // The search allocates many short-lived objects, and each removed rule makes V8 compile a new core.
+  // The search allocates many short-lived objects. Inlining costs more CPU time than it saves.
   const flags = [
     "--max-old-space-size=4096",
     "--min-semi-space-size=64",
