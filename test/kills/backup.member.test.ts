@@ -39,6 +39,8 @@ describe.each(["a directory", "S3"])("in %s", (storage) => {
       isShort,
       ...space,
       minPoints,
+      // Most steps of a backup to S3 are the same ones in its scratch directory.
+      stride: isLong || storage === "a directory" ? 1 : 4,
       run: () => backUp(...words),
       async afterKill() {
         expect(space.names()).toEqual(expect.arrayContaining(kept));

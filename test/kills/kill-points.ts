@@ -21,7 +21,7 @@ export interface KillTest {
   readonly minPoints: number;
   /** Tries only the middle state. */
   readonly isShort: boolean;
-  /** Tries only every nth state. The default is 1. */
+  /** Tries only every nth state, and those before and after each change to the bucket. */
   readonly stride?: number;
   run(): Promise<unknown>;
   /**
@@ -45,7 +45,9 @@ export async function killAtEveryStep(test: KillTest): Promise<void> {
   using _withoutSyncs = interceptDisk(root, () => {});
   const failures: string[] = [];
   for (const [index, { nextStep, tree, objects, uploads }] of points.entries()) {
-    if (test.isShort ? index !== points.length >> 1 : index % stride !== 0) continue;
+    const steps = [points[index - 1]?.nextStep ?? "", nextStep];
+    const isSampled = index % stride === 0 || steps.some(changesBucket);
+    if (test.isShort ? index !== points.length >> 1 : !isSampled) continue;
     const reset = () => writeTree(root, tree);
     reset();
     if (s3) Object.assign(s3, { objects: new Map(objects), uploads: copyUploads(uploads) });
@@ -66,7 +68,7 @@ async function recordKillPoints({ root, s3, run }: KillTest): Promise<KillPoint[
     const uploads = copyUploads(s3?.uploads ?? new Map());
     points.push({ nextStep, tree, objects: new Map(s3?.objects), uploads });
     // A comparison of the files' contents does not reveal the effect of these steps.
-    mayHaveHiddenChange = /^utimes |^S3 (?!get|list|uploads)/.test(nextStep);
+    mayHaveHiddenChange = nextStep.startsWith("utimes ") || changesBucket(nextStep);
   };
   using _interception = interceptDisk(root, record);
   if (s3) s3.fault = ({ operation, key }) => record(`S3 ${operation} ${key}`);
@@ -74,6 +76,10 @@ async function recordKillPoints({ root, s3, run }: KillTest): Promise<KillPoint[
   if (s3) s3.fault = () => undefined;
   record("the exit");
   return points;
+}
+
+function changesBucket(step: string): boolean {
+  return /^S3 (?!get|list|uploads)/.test(step);
 }
 
 function copyUploads(uploads: MockS3["uploads"]): MockS3["uploads"] {
