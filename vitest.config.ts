@@ -9,7 +9,6 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { defineConfig } from "vitest/config";
 import { patience } from "./src/base/testing/patience.ts";
-import { patienceMs } from "./test/support/until.mjs";
 import { isWindows } from "./tools/platform.mjs";
 import { root } from "./tools/support.mjs";
 import { isolationOf, isTestFile, kindOf, suites } from "./tools/test/kinds.mjs";
@@ -56,11 +55,7 @@ function compiledProjects(files: string[]) {
       isolate: false,
       execArgv: sharedFlags,
     }),
-    suiteProject("node:alone", {
-      include: having("alone"),
-      // These tests poll other processes, which costs far more than a look at an object.
-      expect: { poll: { timeout: patienceMs, interval: 40 } },
-    }),
+    suiteProject("node:alone", { include: having("alone") }),
     sourceProject("node:source", {
       include: having("source"),
       globalSetup: "tools/test/build.mjs",

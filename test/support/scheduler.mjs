@@ -6,7 +6,6 @@ import { mkdtempSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { root, run } from "../../tools/support.mjs";
 import { startCluster } from "./cluster.mjs";
 import { freePorts } from "./free-ports.mjs";
@@ -14,12 +13,6 @@ import { mainScript, spawnServer } from "./servers.mjs";
 import { until } from "./until.mjs";
 
 const patienceMs = 180_000;
-
-/**
- * Extra pause between two requests for a view. Each request costs CPU time in the test, Transfer and
- * the members, and agents report changes only every 250 ms.
- */
-const viewPauseMs = 150;
 
 /** Resolves when every agent has registered and every Transfer answers. See SchedulerOptions in scheduler.d.mts. */
 export async function startScheduler(options = {}) {
@@ -131,9 +124,7 @@ class Scheduler {
         `${path} did not reach the expected state: ${last?.stack ?? JSON.stringify(last, null, 1)}`,
       async () => {
         last = await this.call("GET", path).catch((error) => error);
-        if (!(last instanceof Error) && isDone(last)) return true;
-        await sleep(viewPauseMs);
-        return false;
+        return !(last instanceof Error) && isDone(last);
       },
       timeoutMs,
     );
