@@ -35,11 +35,14 @@ const bufferTests = [
  */
 export const longTests = [
   "test/cluster/disasters.",
-  "test/cluster/kill.",
+  "test/interop/mixed.",
+  "test/interop/members/",
+  "test/interop/porcupine/",
   "test/security/attacks.",
   "test/scheduler/",
   "test/cluster/failpoints.",
   "test/operate.",
+  "test/interop/",
   ...bufferTests,
   "src/cli/backup/backup-cluster.member.test.ts",
   "src/operations/statefulset/start-pod.member.test.ts",
