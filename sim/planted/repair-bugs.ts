@@ -173,7 +173,7 @@ export const plantedRepairBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "the scrubber skips files",
-    likelySeed: 16,
+    likelySeed: 19,
     maxSeeds: 100,
     options: only("oneMember", skippingTables),
   },
