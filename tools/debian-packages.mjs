@@ -4,6 +4,9 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { say } from "./support.mjs";
 
+/** apt fails instead of waiting if it is already running, so every call first locks this path. */
+const aptLock = "/var/cache/apt";
+
 /**
  * Ensures that the given packages are present. `needs` maps each package to a command or absolute
  * path that it provides. Throws an error with the install command if they cannot be installed.
@@ -16,10 +19,10 @@ export function needPackages(needs) {
   if (process.getuid?.() === 0 && isThere("apt-get")) {
     say(`installing ${packages.join(" ")} ...`);
     const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
-    const install = () => spawnSync(command[0], command.slice(1), { env, encoding: "utf8" });
+    const install = () => spawnSync("flock", [aptLock, ...command], { env, encoding: "utf8" });
     if (install().status !== 0) {
       // The package lists may be missing or out of date.
-      spawnSync("apt-get", ["update"], { env });
+      spawnSync("flock", [aptLock, "apt-get", "update"], { env });
       install();
     }
   }
@@ -29,12 +32,13 @@ export function needPackages(needs) {
 
 /** Saves the packages' files in the directory `cwd`, without installing them. */
 export function downloadPackages(names, cwd) {
-  const fetch = () => execFileSync("apt-get", ["download", ...names], { cwd, stdio: "pipe" });
+  const command = ["apt-get", "download", ...names];
+  const fetch = () => execFileSync("flock", [aptLock, ...command], { cwd, stdio: "pipe" });
   try {
     fetch();
   } catch {
     // The package lists may be missing or out of date.
-    spawnSync("apt-get", ["update"]);
+    spawnSync("flock", [aptLock, "apt-get", "update"]);
     fetch();
   }
 }

@@ -1,8 +1,9 @@
 // Installs programs from conda-forge, and keeps them between runs.
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { root, say } from "../../tools/support.mjs";
+import { withLock } from "../support/build-once.mjs";
 
 /**
  * Returns the directory that holds the programs of the given packages. `versions` maps each package
@@ -15,17 +16,17 @@ export function condaPrograms(versions) {
   const prefix = join(root, "node_modules/.cache/portal/conda", name);
   // An environment contains its own path, so it cannot be built elsewhere and then renamed.
   const stamp = join(prefix, ".complete");
-  if (!existsSync(stamp)) {
+  withLock(`${prefix}.lock`, () => {
+    if (existsSync(stamp)) return;
     install(prefix, specs);
     writeFileSync(stamp, "");
-  }
+  });
   return join(prefix, "bin");
 }
 
 function install(prefix, specs) {
   say(`installing ${specs.join(" ")} from conda-forge ...`);
   rmSync(prefix, { recursive: true, force: true });
-  mkdirSync(dirname(prefix), { recursive: true });
   const options = ["--yes", "--quiet", "--override-channels", "--channel", "conda-forge"];
   const words = ["create", ...options, "--prefix", prefix, ...specs];
   const { error, status, stdout, stderr } = spawnSync("micromamba", words, { encoding: "utf8" });

@@ -1,45 +1,33 @@
 // A stand-in for a container engine. It builds the Dockerfile's final stages with buildah, and runs
 // them with runc under the restrictions that Docker applies. The containers share a bridge and a DNS
 // server inside a network namespace of the test's own, so nothing reaches the machine's network.
-import { execFile, spawn, spawnSync } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, statSync, writeFileSync } from "node:fs";
 import { readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { needPackages } from "../../tools/debian-packages.mjs";
 import { root } from "../../tools/support.mjs";
+import { onExit } from "../support/on-exit.mjs";
+import { retry, until } from "../support/until.mjs";
 import { packaged } from "./packaged.mjs";
+import { packagesFor } from "./packages.mjs";
 
 const patienceMs = 60_000;
 /** The address of the machine, as the containers see it. */
 const hostAddress = "10.77.0.1";
-
-export const download = () =>
-  needPackages({
-    buildah: "buildah",
-    runc: "runc",
-    iproute2: "ip",
-    "dnsmasq-base": "dnsmasq",
-    curl: "curl",
-    openssl: "openssl",
-    "ca-certificates": "/etc/ssl/certs/ca-certificates.crt",
-  });
 
 /** Runs a command and resolves to its standard output. An error includes its standard error. */
 export async function output([command, ...words], options) {
   return (await promisify(execFile)(command, words, { encoding: "utf8", ...options })).stdout;
 }
 
-const images = new Map();
-
 /**
  * Resolves to `{ rootfs, config }` for a target of the Dockerfile, or for its default one. The files
- * that the build stage would produce come from this machine. Later parts of the run reuse the result.
+ * that the build stage would produce come from this machine.
  */
 export async function buildImage(folder, target) {
-  if (images.has(target)) return images.get(target);
-  download();
+  needPackages(packagesFor.engine);
   const stage = join(folder, "stage");
   if (mkdirSync(stage, { recursive: true })) {
     const script = join(root, "deploy/image/root-filesystem.mjs");
@@ -56,14 +44,14 @@ export async function buildImage(folder, target) {
   );
   const { config } = JSON.parse(await buildah("inspect", "--type=image", name)).Docker;
   const rootfs = await buildah("mount", await buildah("from", "--pull-never", name));
-  images.set(target, { rootfs, config });
-  return images.get(target);
+  return { rootfs, config };
 }
 
 export class Engine {
   #folder;
   #addresses;
   #dns;
+  #dnsStop;
   #containers = [];
 
   /** Starts the network. Containers with one of `names` get an address on it and a DNS record. */
@@ -72,7 +60,7 @@ export class Engine {
     const namespaceOf = (pid) => readlink(`/proc/${pid}/ns/net`);
     const own = await namespaceOf("self");
     // This throws if unshare fails and exits.
-    while ((await namespaceOf(engine.#dns.pid)) === own) await sleep(10);
+    await until("the network exists", async () => (await namespaceOf(engine.#dns.pid)) !== own);
     const script = `ip link set lo up; ip link add bridge0 address 02:00:00:00:00:01 up type bridge
       ip address add ${hostAddress}/24 dev bridge0`;
     await engine.onHost("sh", "-ec", script);
@@ -85,10 +73,9 @@ export class Engine {
     const records = [...this.#addresses].map((entry) => `--host-record=${entry}`);
     const options = ["--no-daemon", "--conf-file=", "--no-resolv", "--no-hosts", "--local=/#/"];
     this.#dns = spawn("unshare", ["--net", "dnsmasq", ...options, ...records], { stdio: "ignore" });
+    this.#dnsStop = onExit(["kill", this.#dns.pid]);
     writeFileSync(join(folder, "resolv.conf"), `nameserver ${hostAddress}\n`);
     writeFileSync(join(folder, "hosts"), "127.0.0.1 localhost\n");
-    // This must precede the runner's listener, which removes runc's state.
-    process.prependListener("exit", () => this.close());
   }
 
   addressOf(name) {
@@ -148,7 +135,7 @@ export class Engine {
 
   close() {
     for (const container of this.#containers.splice(0)) container.remove();
-    this.#dns.kill();
+    this.#dnsStop.run();
   }
 }
 
@@ -156,13 +143,13 @@ class Container {
   log = "";
   #image;
   #id;
-  #runc;
+  #removal;
 
   constructor(image, bundle) {
     this.#image = image;
-    this.#id = basename(bundle);
-    this.#runc = ["runc", `--root=${join(bundle, "state")}`];
-    const words = [...this.#runc.slice(1), "run", `--bundle=${bundle}`, this.#id];
+    this.#id = `portal-${basename(bundle)}`;
+    this.#removal = onExit(["runc", "delete", "--force", this.#id]);
+    const words = ["run", `--bundle=${bundle}`, this.#id];
     const child = spawn("runc", words, { stdio: ["ignore", "pipe", "pipe"] });
     for (const stream of [child.stdout, child.stderr])
       stream.on("data", (chunk) => {
@@ -177,7 +164,7 @@ class Container {
   exec(...command) {
     const env = typeof command[0] === "object" ? command.shift() : {};
     const variables = Object.entries(env).map((entry) => `--env=${entry.join("=")}`);
-    return output([...this.#runc, "exec", ...variables, this.#id, ...command]);
+    return output(["runc", "exec", ...variables, this.#id, ...command]);
   }
 
   /** Runs the image's health check once. */
@@ -187,14 +174,17 @@ class Container {
 
   /** Waits until `probe` succeeds, and fails early if the container exits. */
   async until(probe) {
-    for (const deadline = performance.now() + patienceMs; ; await sleep(200)) {
+    const attempt = async () => {
       try {
-        return await probe();
+        return { result: await probe() };
       } catch (error) {
-        if (!this.isRunning() || performance.now() > deadline)
-          throw new Error(`${error.message}\nThe container's log:\n${this.log}`);
+        if (this.isRunning()) throw error;
+        return { error };
       }
-    }
+    };
+    const { result, error } = await retry(attempt, patienceMs).catch((error) => ({ error }));
+    if (error) throw new Error(`${error.message}\nThe container's log:\n${this.log}`);
+    return result;
   }
 
   healthy() {
@@ -202,11 +192,11 @@ class Container {
   }
 
   async pid() {
-    return JSON.parse(await output([...this.#runc, "state", this.#id])).pid;
+    return JSON.parse(await output(["runc", "state", this.#id])).pid;
   }
 
   signal(name) {
-    return output([...this.#runc, "kill", this.#id, name]);
+    return output(["runc", "kill", this.#id, name]);
   }
 
   /** Sends a signal to process 1, and resolves to the exit status. */
@@ -216,8 +206,7 @@ class Container {
   }
 
   remove() {
-    if (this.isRunning())
-      spawnSync("runc", [...this.#runc.slice(1), "delete", "--force", this.#id]);
+    this.#removal.run();
   }
 }
 

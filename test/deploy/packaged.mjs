@@ -1,25 +1,17 @@
-// Builds the standalone executable once for all the parts of a run.
+// Builds the standalone executable once for all the test files of a run.
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
+import { inject } from "vitest";
 import { root } from "../../tools/support.mjs";
+import { buildOnce } from "../support/build-once.mjs";
 
-let built;
-
-/**
- * Returns a directory with the output of `npm run package`. Callers must not change it. Each process
- * has its own, so that several runs can share a checkout.
- */
+/** Returns a directory with the output of `npm run package`. Callers must not change it. */
 export function packaged() {
-  if (built) return built;
-  const out = mkdtempSync(join(tmpdir(), "portal-package-"));
-  process.on("exit", () => rmSync(out, { recursive: true, force: true }));
-  execFileSync(process.execPath, [join(root, "tools/package.mjs"), "--out", out], {
-    stdio: "pipe",
-  });
-  built = out;
-  return out;
+  return buildOnce(join(inject("sharedFolder"), "package"), (out) =>
+    execFileSync(process.execPath, [join(root, "tools/package.mjs"), "--out", out], {
+      stdio: "pipe",
+    }),
+  );
 }
 
 /** Builds the Debian package, and returns the command that installs it where `out` is /shared. */

@@ -6,21 +6,14 @@
 // access to nothing else.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { downloadPackages, needPackages } from "../../tools/debian-packages.mjs";
 import { root } from "../../tools/support.mjs";
 import { maxReserveBytes } from "../released/stored-data.mjs";
+import { buildOnce } from "../support/build-once.mjs";
+import { packagesFor } from "./packages.mjs";
 import { deployBlog, visitBlog } from "./released-app.mjs";
 import { bootMachine } from "./systemd-machine.mjs";
 
@@ -44,39 +37,20 @@ const paths = "etc/portal etc/systemd var/lib/portal* laptop";
 
 /** Returns a directory with the Debian packages of Caddy and of the release at `commit`. */
 export function releasedPackages(commit) {
-  needPackages({
-    runc: "runc",
-    systemd: "/usr/lib/systemd/systemd",
-    curl: "/usr/bin/curl",
-    procps: "/usr/bin/pgrep",
-    e2fsprogs: "/usr/sbin/mkfs.ext4",
-    "xz-utils": "/usr/bin/xz",
-    // Caddy's package depends on these.
-    "libnss3-tools": "certutil",
-    "media-types": "/etc/mime.types",
+  needPackages(packagesFor.server);
+  return buildOnce(join(root, `node_modules/.cache/portal/release-${commit}`), (out) => {
+    const sources = mkdtempSync(join(tmpdir(), "portal-release-"));
+    const run = (program, ...words) =>
+      execFileSync(program, words, { cwd: sources, stdio: "pipe" });
+    try {
+      run("git", "-C", root, "archive", "--output", join(sources, "sources.tar"), commit);
+      run("tar", "--extract", "--file", "sources.tar");
+      run(process.execPath, "deploy/debian/build.mjs", "--out", out, "--compress", "none");
+    } finally {
+      rmSync(sources, { recursive: true, force: true });
+    }
+    downloadPackages(["caddy"], out);
   });
-  const cache = join(root, `node_modules/.cache/portal/release-${commit}`);
-  if (existsSync(cache)) return cache;
-  const partial = `${cache}.partial`;
-  rmSync(partial, { recursive: true, force: true });
-  mkdirSync(partial, { recursive: true });
-  const sources = mkdtempSync(join(tmpdir(), "portal-release-"));
-  const run = (program, ...words) => execFileSync(program, words, { cwd: sources, stdio: "pipe" });
-  try {
-    run("git", "-C", root, "archive", "--output", join(sources, "sources.tar"), commit);
-    run("tar", "--extract", "--file", "sources.tar");
-    run(process.execPath, "deploy/debian/build.mjs", "--out", partial, "--compress", "none");
-  } finally {
-    rmSync(sources, { recursive: true, force: true });
-  }
-  downloadPackages(["caddy"], partial);
-  renameSync(partial, cache);
-  return cache;
-}
-
-/** Installs the programs that a server's backup needs. The containers see them in /usr. */
-export function needBackupPackages() {
-  needPackages({ restic: "/usr/bin/restic", sqlite3: "/usr/bin/sqlite3" });
 }
 
 /** Returns the commit of the release whose server is recorded in `recording`. */
@@ -86,7 +60,7 @@ export function commitOf(recording) {
 
 /** Sets up a server with the release at `commit`, deploys two sites, backs it up and records it. */
 export async function recordServer(recording, commit) {
-  needBackupPackages();
+  needPackages(packagesFor.backups);
   const folder = mkdtempSync(join(tmpdir(), "portal-server-"));
   const server = await bootServer(folder, { "/release": releasedPackages(commit) });
   const { sh, until, laptop } = server;

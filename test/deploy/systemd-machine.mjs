@@ -14,6 +14,8 @@ import {
 } from "node:fs";
 import { basename, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { onExit } from "../support/on-exit.mjs";
+import { retry } from "../support/until.mjs";
 
 const units = "/usr/lib/systemd/system";
 const capabilities =
@@ -42,25 +44,23 @@ const boot = `cd /proc/sys/kernel/random; cat uuid > /run/boot-id; mount --bind 
 /**
  * Boots the container, with the files that an earlier one has left in `folder`. Its host name is that
  * directory's name. `shared` maps paths in the container to directories that appear there read-only.
- * `cgroups` is the type of the cgroup file system. The default follows the host.
+ * `cgroups` is the type of the cgroup file system. The default follows the host. The container is
+ * removed when this process exits in any way.
  */
 export async function bootMachine(folder, shared, cgroups = "cgroup") {
   const id = `portal-systemd-${process.pid}-${basename(folder)}`;
-  const runc = ["--root", join(folder, "state")];
   const log = join(folder, "console.log");
   writeFileSync(join(folder, "config.json"), JSON.stringify(specOf(folder, shared, id, cgroups)));
   const output = openSync(log, "w");
-  const child = spawn("runc", [...runc, "run", "--bundle", folder, id], {
+  const child = spawn("runc", ["run", "--bundle", folder, id], {
     stdio: ["ignore", output, output],
   });
   const exited = once(child, "exit");
-  const remove = () => spawnSync("runc", [...runc, "delete", "--force", id]);
-  // This must precede the runner's listener, which removes runc's state.
-  process.prependListener("exit", remove);
+  const removal = onExit(["runc", "delete", "--force", id]);
 
   /** Runs a shell script, and returns its standard output and error. Throws if it fails. */
   const sh = (script) => {
-    const words = [...runc, "exec", id, "/bin/sh", "-ec", `exec 2>&1\n${script}`];
+    const words = ["exec", id, "/bin/sh", "-ec", `exec 2>&1\n${script}`];
     const { status, stdout, stderr } = spawnSync("runc", words, {
       encoding: "utf8",
       timeout: 600_000,
@@ -70,18 +70,12 @@ export async function bootMachine(folder, shared, cgroups = "cgroup") {
   };
   /** Repeats a script until it succeeds. */
   const until = async (script) => {
-    for (const deadline = performance.now() + 150_000; ; await sleep(200)) {
-      if (child.exitCode !== null) throw new Error(`systemd exited: ${readFileSync(log, "utf8")}`);
-      try {
-        return sh(script);
-      } catch (error) {
-        if (performance.now() > deadline) throw error;
-      }
-    }
+    const result = await retry(() => (child.exitCode === null ? sh(script) : undefined), 150_000);
+    if (result === undefined) throw new Error(`systemd exited: ${readFileSync(log, "utf8")}`);
+    return result;
   };
   const close = async () => {
-    process.off("exit", remove);
-    remove();
+    removal.run();
     await exited;
   };
   /** Shuts the machine down in order, whereas `close` resembles a crash. */
@@ -97,7 +91,7 @@ export async function bootMachine(folder, shared, cgroups = "cgroup") {
   await until("systemctl is-active multi-user.target");
   // Images that are built for containers forbid packages to start services.
   sh("rm -f /usr/sbin/policy-rc.d /etc/dpkg/dpkg.cfg.d/*");
-  const { pid } = JSON.parse(execFileSync("runc", [...runc, "state", id]));
+  const { pid } = JSON.parse(execFileSync("runc", ["state", id]));
   return { sh, until, close, powerOff, pid };
 }
 

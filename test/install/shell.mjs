@@ -1,9 +1,12 @@
 // Simulates a user's terminal: a working directory, a PATH with a chosen Node and package manager,
-// and none of the environment that this repository's `npm run` sets.
+// and none of the environment that this repository's `npm run` and Vitest set.
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/support.mjs";
+import { onExit } from "../support/on-exit.mjs";
+import { until } from "../support/until.mjs";
+import { withoutVitest } from "../support/without-vitest.mjs";
 
 const node = (version) => `node-${process.platform}-${process.arch}@${version}`;
 
@@ -29,11 +32,6 @@ export const managers = {
     exec: "yarn --silent",
   },
 };
-
-const groups = new Set();
-process.on("exit", () => {
-  for (const pid of groups) signalGroup(pid, "SIGTERM");
-});
 
 export class Shell {
   constructor(folder, environment = plainEnvironment()) {
@@ -62,30 +60,33 @@ export class Shell {
   start(line) {
     const options = { cwd: this.folder, env: this.environment, detached: true };
     const child = spawn("/bin/sh", ["-c", line], { ...options, stdio: ["ignore", "pipe", "pipe"] });
-    groups.add(child.pid);
+    const termination = onExit(["kill", "-s", "TERM", "--", -child.pid]);
+    let isRunning = true;
     let output = "";
     const keep = (chunk) => {
       output += chunk;
     };
     for (const stream of [child.stdout, child.stderr]) stream.on("data", keep);
     const ended = new Promise((resolve) => child.on("close", resolve));
-    void ended.then(() => groups.delete(child.pid));
+    void ended.then(() => {
+      isRunning = false;
+      termination.cancel();
+    });
     return {
       pid: child.pid,
       ended,
       output: () => output,
       /** Waits until the output matches `pattern`, and resolves to the match. */
       async prints(pattern) {
-        while (!pattern.test(output)) {
-          if (!groups.has(child.pid))
-            throw new Error(`\`${line}\` exited without printing ${pattern}:\n${output}`);
-          await new Promise((resolve) => setTimeout(resolve, 20));
-        }
-        return pattern.exec(output);
+        const what = () => `\`${line}\` prints ${pattern}:\n${output}`;
+        await until(what, () => !isRunning || pattern.test(output), 600_000);
+        const match = pattern.exec(output);
+        if (!match) throw new Error(`\`${line}\` exited without printing ${pattern}:\n${output}`);
+        return match;
       },
       /** Sends SIGINT, as Ctrl-C does, and waits for the command to exit. */
       async stop() {
-        if (groups.has(child.pid)) signalGroup(child.pid, "SIGINT");
+        if (isRunning) signalGroup(child.pid, "SIGINT");
         await ended;
       },
     };
@@ -106,8 +107,8 @@ async function fetchTool(name) {
 }
 
 function plainEnvironment() {
-  const isFromNpmRun = (name) => /^(npm_(?!config_registry)|INIT_CWD$|PORTAL_|NODE$)/.test(name);
-  const kept = Object.entries(process.env).filter(([name]) => !isFromNpmRun(name));
+  const isFromRunner = (name) => /^(npm_(?!config_registry)|PORTAL_|(INIT_CWD|NODE)$)/.test(name);
+  const kept = Object.entries(withoutVitest(process.env)).filter(([name]) => !isFromRunner(name));
   const path = process.env.PATH.split(":").filter((folder) => !folder.includes("node_modules"));
   // Silence npx's warnings about the local configuration, which would mix with Portal's output.
   const quiet = { npm_config_update_notifier: "false", npm_config_loglevel: "error" };

@@ -1,20 +1,11 @@
 // Installs npm packages for the platform tests and for TypeDoc, and keeps them between runs.
-
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { npmCommand } from "../../tools/platform.mjs";
 import { root } from "../../tools/support.mjs";
+import { buildOnce } from "../support/build-once.mjs";
 
 export const cacheFolder = join(root, "node_modules/.cache/portal/platforms");
 /** A release of the Node.js version that the container image ships. */
@@ -26,16 +17,7 @@ export const imageNodeVersion = "24.23.0";
  */
 export function cached(key, make) {
   const folder = join(cacheFolder, createHash("sha256").update(key).digest("hex").slice(0, 16));
-  if (existsSync(folder)) return folder;
-  mkdirSync(cacheFolder, { recursive: true });
-  const draft = mkdtempSync(`${folder}-`);
-  try {
-    make(draft);
-    renameSync(draft, folder);
-  } finally {
-    rmSync(draft, { recursive: true, force: true });
-  }
-  return folder;
+  return buildOnce(folder, make);
 }
 
 /** Returns the node_modules directory that `npm install` creates with these arguments. */

@@ -1,13 +1,17 @@
 // Creates a user's project: the programs in project/, the packed Portal and its dependencies.
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { inject } from "vitest";
 import { root } from "../../tools/support.mjs";
+import { buildOnce } from "../support/build-once.mjs";
+import { onExit } from "../support/on-exit.mjs";
+import { withoutVitest } from "../support/without-vitest.mjs";
 import { installedFromLock } from "./downloads.mjs";
 
 const here = join(root, "test/platforms");
-export const checkTimeoutMs = 300_000;
+export const commandTimeoutMs = 300_000;
 
 /** Returns the node_modules directory for the lockfile in project/ or runtimes/. */
 export function lockedPackages(name) {
@@ -23,13 +27,7 @@ export class Project {
     cpSync(join(here, "project"), this.folder, { recursive: true });
     if (hasTools) link(lockedPackages("project"), join(this.folder, "node_modules"));
     mkdirSync(this.portal, { recursive: true });
-    // Packing takes many seconds, so all parts of a run share the archive.
-    const archive = join(dirname(parent), "portal.tgz");
-    if (!existsSync(archive)) {
-      const args = ["pack", "--silent", "--ignore-scripts", "--pack-destination", parent];
-      cpSync(join(parent, String(execFileSync("npm", args, { cwd: root })).trim()), archive);
-    }
-    execFileSync("tar", ["-xzf", archive, "--strip-components=1", "-C", this.portal]);
+    execFileSync("tar", ["-xzf", packedPortal(), "--strip-components=1", "-C", this.portal]);
     const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8"));
     for (const [path, { dev, optional }] of Object.entries(packages)) {
       const isNeeded = path !== "" && !dev && (hasAddons || !optional);
@@ -47,13 +45,13 @@ export class Project {
   start([command, ...args], env = {}) {
     const child = spawn(command, args, {
       cwd: this.folder,
-      env: { ...process.env, ...env },
+      env: { ...withoutVitest(process.env), ...env },
       stdio: ["ignore", "pipe", "pipe"],
-      timeout: checkTimeoutMs,
+      timeout: commandTimeoutMs,
       killSignal: "SIGKILL",
     });
     const kill = () => child.kill("SIGKILL");
-    process.on("exit", kill);
+    const killOnExit = onExit(["kill", "-s", "KILL", child.pid]);
     let output = "";
     for (const stream of [child.stdout, child.stderr])
       stream.on("data", (chunk) => {
@@ -61,7 +59,7 @@ export class Project {
       });
     const exited = new Promise((resolve, reject) => {
       child.on("error", reject).on("close", (status, signal) => {
-        process.off("exit", kill);
+        killOnExit.cancel();
         resolve({ status, signal, output });
       });
     });
@@ -83,6 +81,15 @@ export class Project {
     assert.ok(signal === "SIGKILL" || status === 137, output);
     return checkLog(await this.run([...command, "restart", ...rest], env));
   }
+}
+
+/** Returns the path of Portal's tarball. Packing takes many seconds, so all test files share it. */
+function packedPortal() {
+  const folder = buildOnce(join(inject("sharedFolder"), "tarball"), (out) => {
+    const args = ["pack", "--silent", "--ignore-scripts", "--pack-destination", out];
+    execFileSync("npm", args, { cwd: root });
+  });
+  return join(folder, readdirSync(folder)[0]);
 }
 
 /** Checks that the step "restart" has ended and that no thread has failed. */

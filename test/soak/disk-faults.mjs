@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { flipBit, spotIn, spotsOfValues, sstablesOf, zeroWalTail } from "../support/damage.mjs";
 import { cutPower } from "../support/loop-disk.mjs";
 import { flush, readRepairs, revealDamage } from "../support/repair.mjs";
-import { retry } from "../support/until.mjs";
+import { retry, until } from "../support/until.mjs";
 
 /** How long a round waits for a repair to begin. A flush or a compaction may erase the damage. */
 const discoveryMs = 5_000;
@@ -106,8 +106,7 @@ export class DiskFaults {
       for (const { name } of others) network.setRule(name, victim.name, { delayMs: 200 });
     await this.#damages.next().value(victims);
     if (!isDisturbed) return;
-    const deadline = performance.now() + discoveryMs;
-    while (!(await isRepairing(victim)) && performance.now() < deadline) await sleep(50);
+    await until("the repair begins", () => isRepairing(victim), discoveryMs).catch(() => {});
     await sleep(this.#random.between(0, 500));
     await this.#outages.next().value(this.#random.pick([victim, ...victims]));
     network.heal();

@@ -1,4 +1,4 @@
-// Backs up and restores with the real restic and sqlite3. test/deploy/restore.mjs covers whole servers.
+// Backs up and restores with the real restic and sqlite3. test/deploy/restore.test.mjs covers whole servers.
 
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-// Saves and loads dumps with the real restic and a real agent. test/deploy/django.mjs covers a cluster.
+// Saves and loads dumps with the real restic and a real agent. test/deploy/django.test.mjs covers a cluster.
 
 import { createHash, randomBytes } from "node:crypto";
 import {

@@ -1,4 +1,4 @@
-// Restores the store of a cluster with the real restic. test/deploy/restore.mjs covers whole servers.
+// Restores the store of a cluster with the real restic. test/deploy/restore.test.mjs covers whole servers.
 
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

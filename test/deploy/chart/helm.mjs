@@ -5,6 +5,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseAllDocuments } from "yaml";
 import { root } from "../../../tools/support.mjs";
+import { helmPrograms } from "../node/programs.mjs";
 
 export const chart = join(root, "deploy/helm/portal");
 
@@ -18,9 +19,10 @@ export function releasedChart(folder) {
   return path;
 }
 
-export function offlineHelm(program, folder) {
+/** Returns functions that run Helm with `folder` as its home. The first call installs Helm. */
+export function offlineHelm(folder) {
   const helm = (words, values) =>
-    spawnSync(program, [...words, "--values", "-"], {
+    spawnSync(join(helmPrograms(), "helm"), [...words, "--values", "-"], {
       input: JSON.stringify(values),
       env: { HOME: folder },
       encoding: "utf8",

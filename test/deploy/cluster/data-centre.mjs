@@ -15,6 +15,7 @@ import { dirname, join } from "node:path";
 import { needPackages } from "../../../tools/debian-packages.mjs";
 import { root } from "../../../tools/support.mjs";
 import { buildDeb } from "../packaged.mjs";
+import { packagesFor } from "../packages.mjs";
 import { commitOf, releasedPackages } from "../released-server.mjs";
 import { bootMachine } from "../systemd-machine.mjs";
 
@@ -40,12 +41,6 @@ const installReleased = `mkdir -p /run/systemd/system/portal-agent.service.d
   printf '[Service]\\nBindReadOnlyPaths=/run/boot-id:/proc/sys/kernel/random/boot_id\\n' > /run/systemd/system/portal-agent.service.d/boot.conf
   dpkg --no-triggers --install /release/portal_*.deb`;
 
-/** Returns a directory with the Debian packages of Caddy and of version 0.3.0. */
-export function download() {
-  needPackages({ pebble: "pebble", openssl: "/usr/bin/openssl", iproute2: "ip" });
-  return releasedPackages(commitOf(join(root, "test/released/4/server")));
-}
-
 export class DataCentre {
   /** The running machines by name, as `bootMachine` returns them. */
   machines = {};
@@ -58,10 +53,12 @@ export class DataCentre {
 
   /** Boots `outside`. The caller must call `close`, also if this rejects. */
   async open(folder) {
+    needPackages(packagesFor.dataCentre);
     this.#folder = folder;
     this.#shared = {
       "/shared": join(folder, "shared"),
-      "/release": download(),
+      // This holds the Debian packages of Caddy and of version 0.3.0.
+      "/release": releasedPackages(commitOf(join(root, "test/released/4/server"))),
       "/tests": import.meta.dirname,
       "/opt/node": dirname(dirname(process.execPath)),
     };

@@ -1,5 +1,6 @@
 // The app that the cluster's tests deploy from the laptop, and what they ask about it.
 import assert from "node:assert/strict";
+import { expect } from "vitest";
 import { acme, curl, privateAddress, publicAddress } from "./data-centre.mjs";
 
 export const domain = "shop.example.com";
@@ -16,8 +17,8 @@ processes:
   tick: { run: "curl -s -m 2 http://pebble:9000/$PORTAL_SLOT", schedule: "*/5 * * * * *" }`;
 const recorder = `http.createServer((request, response) => response.end(fs.appendFileSync("/srv/runs", request.url + "\\n"))).listen(9000)`;
 
-/** Returns the helpers of a test that runs in `centre`. Failed checks print the servers' logs. */
-export function shopTest(centre, checks, part) {
+/** Returns the helpers with which a test sets up the servers of `centre`, and runs the app on them. */
+export function shopIn(centre) {
   const on = (name, script) => centre.machines[name].sh(script);
   let version = 1;
   const expectSite = (name) =>
@@ -25,19 +26,7 @@ export function shopTest(centre, checks, part) {
       `${curl} --resolve ${domain}:443:${publicAddress(name)} ${url} | grep -x version-${version}`,
     );
   return {
-    centre,
     on,
-    check(name, body) {
-      const explained = async () => {
-        try {
-          await body();
-        } catch (error) {
-          console.log(centre.logs());
-          throw error;
-        }
-      };
-      return checks.check(`${part}: ${name}`, explained, 900_000);
-    },
     setUp: (name, flags = "") =>
       on(
         name,
@@ -73,14 +62,13 @@ export function shopTest(centre, checks, part) {
     /** Runs `action` under load, and checks for how long visits fail. */
     async underLoad(servers, maxFailingMs, action) {
       const report = await centre.withVisitors(url, servers, action);
-      console.log(`        ${JSON.stringify(report)}`);
-      // This is a check of its own, so that the steps that depend on `action` still run.
-      await checks.check(`${part}: visits fail for at most ${maxFailingMs} ms`, () => {
-        const [first] = report.failures;
-        if (report.failingMs <= maxFailingMs) return;
-        console.log(centre.logs(60, first.startedAt + 12_000));
-        assert.fail(`visits failed for ${report.failingMs} ms`);
-      });
+      console.log(JSON.stringify(report));
+      if (report.failingMs > maxFailingMs)
+        console.log(centre.logs(60, report.failures[0].startedAt + 12_000));
+      // The assertion is soft, so that the test still leaves the servers as the next one needs them.
+      expect
+        .soft(report.failingMs, `visits fail for at most ${maxFailingMs} ms`)
+        .toBeLessThanOrEqual(maxFailingMs);
     },
     expectNoRepeatedRun() {
       assert(Number(on("outside", "wc -l < /srv/runs")) > 10);

@@ -2,9 +2,9 @@
 import { execFile, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { root } from "../../../tools/support.mjs";
+import { retry } from "../../support/until.mjs";
 
 /** This address is reserved for documentation. */
 export const nodeAddress = "192.0.2.1";
@@ -47,16 +47,8 @@ export function apply(...items) {
   return run("kubectl", ["apply", "--filename=-"], { input });
 }
 
-/** Repeats `attempt` until it succeeds, and rejects with its last error after the timeout. */
-export async function eventually(attempt, timeoutMs = 240_000) {
-  for (const deadline = performance.now() + timeoutMs; ; await sleep(1000)) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (performance.now() > deadline) throw error;
-    }
-  }
-}
+/** This is `retry` with a default timeout that allows for Kubernetes' backoffs. */
+export const eventually = (attempt, timeoutMs = 240_000) => retry(attempt, timeoutMs);
 
 /** Starts a program that runs until the node stops. It logs to /var/log/PROGRAM.log. */
 export function startDaemon(program, words, env) {

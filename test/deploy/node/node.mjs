@@ -1,52 +1,27 @@
 // Runs a real Kubernetes node, with containerd, a kubelet and kubeadm, in namespaces of this machine.
-// A scenario is a module that runs inside the node and exports `steps`, which maps names to
-// functions. It uses the helpers in cluster.mjs. dev.mjs keeps a node running while you write one.
-import assert from "node:assert/strict";
+// A scenario (see step-runner.mjs) runs inside the node, and uses the helpers in cluster.mjs. dev.mjs
+// keeps a node running while you write one.
 import { spawn } from "node:child_process";
-import { on, once } from "node:events";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { root } from "../../../tools/support.mjs";
+import { StepRunner } from "../step-runner.mjs";
 import { nodeAddress } from "./cluster.mjs";
-import { hostState, requireSuitableHost } from "./host.mjs";
-import { buildInputs, kubernetesArchives, portalArchives } from "./images.mjs";
+import { requireSuitableHost } from "./host.mjs";
+import { kubernetesArchives, portalArchives } from "./images.mjs";
 import { kubernetesVersion, nodePrograms } from "./programs.mjs";
 
 const here = (name) => join(import.meta.dirname, name);
 /** The scenario that creates a cluster on Portal, with DNS, volumes and S3. */
 export const defaultSetup = here("setup.mjs");
 
-/** Installs what a node needs, and returns the directory that holds Helm. */
-export function download() {
-  buildInputs();
-  return nodePrograms()[0];
-}
-
 /**
- * Runs a scenario on a new node, and reports each step as a check of `part`. `archives` names more
- * images to import, and `programs` maps more commands to their files. With `isBare`, the scenario
- * must create the cluster itself.
+ * Starts a node with containerd and the images. It stops when this process exits in any way.
+ * `archives` names more images to import, and `programs` maps more commands to their files.
  */
-export async function runOnNode({ checks }, part, scenario, { isBare, ...extras } = {}) {
-  if (process.env.PORTAL_SKIP_KUBERNETES_NODE === "1")
-    return checks.skip(`${part}: the checks on a node`, "PORTAL_SKIP_KUBERNETES_NODE is set");
-  const check = (name, body) => checks.check(`${part}: ${name}`, body);
-  const before = hostState();
-  const node = await startNode(extras);
-  try {
-    if (isBare || (await runSteps(node, check, defaultSetup)))
-      await runSteps(node, check, scenario);
-    await runSteps(node, check, here("isolation.mjs"));
-  } finally {
-    await node.stop();
-  }
-  await check("the node leaves the host unchanged", () =>
-    assert.deepEqual(hostState(node.folder), before),
-  );
-}
-
-/** Starts a node with containerd and the images. It stops when this process exits in any way. */
 export async function startNode({ archives = [], programs } = {}) {
   const node = await bootNode(programs);
   try {
@@ -74,14 +49,20 @@ async function bootNode(programs) {
   mkdirSync(join(folder, "bin"));
   const links = { node: process.execPath, portal: join(root, "bin/portal.cjs"), ...programs };
   for (const [name, path] of Object.entries(links)) symlinkSync(path, join(folder, "bin", name));
-  const options = { env, detached: true, stdio: ["pipe", "pipe", "inherit"] };
-  // Bash would read ~/.bashrc, because its standard input is a socket.
-  const supervisor = spawn("bash", ["--norc", here("supervise.sh"), folder], options);
-  const exited = once(supervisor, "exit");
-  const [line] = await Promise.race([once(supervisor.stdout, "data"), exited]);
+  // The supervisor must outlive this process. Test runners kill by process group, ancestry and
+  // TMPDIR, so it shares none of these. Without --norc, Bash would read ~/.bashrc, because its
+  // standard input is a socket.
+  const script = 'bash --norc "$0" "$1" <&3 >&3 3>&- &';
+  const supervisor = spawn("/bin/sh", ["-c", script, here("supervise.sh"), folder], {
+    env: { ...env, TMPDIR: undefined },
+    detached: true,
+    stdio: ["ignore", "ignore", "inherit", "pipe"],
+  }).stdio[3];
+  const exited = once(supervisor, "close");
+  const [line] = await Promise.race([once(supervisor, "data"), exited]);
   if (!Buffer.isBuffer(line)) throw new Error("Cannot start the node. See the message above.");
   const stop = async () => {
-    supervisor.stdin.destroy();
+    supervisor.end();
     await exited;
   };
   return { pid: Number(line), folder, env, stop };
@@ -102,14 +83,18 @@ export async function importImages(node, archives) {
   if (status !== 0) throw new Error("Cannot import the images. See the message above.");
 }
 
-/** Runs the steps whose names match `pattern` until one fails. Resolves to whether all passed. */
-export async function runSteps(node, check, scenario, pattern = "") {
-  const command = ["node", here("run-steps.mjs"), scenario, pattern];
-  const child = enter(node, command, ["ignore", "inherit", "inherit", "ipc"]);
-  let hasPassed = true;
-  for await (const [{ name, error }] of on(child, "message", { close: ["close"] }))
-    hasPassed = await check(name, () => error && Promise.reject(error));
-  if (hasPassed && child.exitCode !== 0)
-    throw new Error(`${scenario} exited with ${child.exitCode ?? child.signalCode}`);
-  return hasPassed;
+/** Returns a runner for the scenario at the given path, whose steps run inside the node. */
+export function stepRunnerIn(node, scenario) {
+  return new StepRunner(scenario, (command, stdio) => enter(node, command, stdio));
+}
+
+/** Resolves to the node's pods, events and logs. */
+export function diagnose(node) {
+  // The logs are read from files, because the API server may be down.
+  const script = `exec 2>&1
+    timeout 20 kubectl get pods,pvc --all-namespaces --output=wide
+    timeout 20 kubectl events --all-namespaces | tail -n 40
+    tail -n 5 /var/log/*.log /var/log/pods/kube-system_kube-*/*/*.log | cut -c 1-300
+    find /var/log/pods -name '*.log' ! -path '*/kube-system_kube-*' -exec tail -v -n 25 {} + | cut -c 1-600`;
+  return text(enter(node, ["sh", "-c", script], ["ignore", "pipe", "inherit"]).stdout);
 }

@@ -5,29 +5,24 @@ import { join } from "node:path";
 import { downloadPackages, needPackages } from "../../../tools/debian-packages.mjs";
 import { cached } from "../../platforms/downloads.mjs";
 import { condaPrograms } from "../conda.mjs";
+import { packagesFor } from "../packages.mjs";
 
 export const kubernetesVersion = "1.34.3";
 
-/** Returns the directories that form the node's PATH. The first one holds Helm. */
+/** Returns the directories that form the node's PATH. */
 export function nodePrograms() {
-  needPackages({
-    buildah: "buildah",
-    "ca-certificates": "/etc/ssl/certs/ca-certificates.crt",
-    catatonit: "catatonit",
-    conntrack: "conntrack",
-    "containernetworking-plugins": "/usr/lib/cni/bridge",
-    iproute2: "ip",
-    iptables: "iptables",
-    openssl: "openssl",
-    runc: "runc",
-  });
+  needPackages(packagesFor.node);
   return [
-    condaPrograms({ "kubernetes-helm": "4.2.0", coredns: "1.8.4", rclone: "1.73.3" }),
+    helmPrograms(),
     kubernetesPrograms(kubernetesVersion),
     containerdPrograms(),
     ...["/usr/sbin", "/usr/bin"],
   ];
 }
+
+/** Returns the directory that holds Helm, CoreDNS and rclone. */
+export const helmPrograms = () =>
+  condaPrograms({ "kubernetes-helm": "4.2.0", coredns: "1.8.4", rclone: "1.73.3" });
 
 /** Returns the directory that holds kubeadm, kubectl and the servers of a Kubernetes release. */
 export const kubernetesPrograms = (version) => condaPrograms({ kubernetes: version });

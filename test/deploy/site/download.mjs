@@ -1,10 +1,12 @@
 // Fetches what the site test needs in advance, because its machines have no network.
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { cpSync, existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { downloadPackages, needPackages } from "../../../tools/debian-packages.mjs";
 import { root } from "../../../tools/support.mjs";
+import { buildOnce } from "../../support/build-once.mjs";
+import { packagesFor } from "../packages.mjs";
 
 export const apps = join(root, "test/deploy/site");
 const generator = "express-generator@4.16.1";
@@ -12,29 +14,15 @@ const manifests = ["shop/package.json", "blog/package.json", "api/requirements.t
 
 /** Returns a directory with Caddy's package, each app's dependencies and a generated Express project. */
 export function download() {
-  needPackages({
-    runc: "runc",
-    systemd: "/usr/lib/systemd/systemd",
-    pebble: "pebble",
-    curl: "/usr/bin/curl",
-    openssl: "/usr/bin/openssl",
-    iproute2: "ip",
-    "g++": "g++",
-    make: "make",
-    "python3-pip": "/usr/bin/pip3",
-    "python3-venv": "/var/lib/dpkg/info/python3-venv.list",
-    // Caddy's package depends on these.
-    "libnss3-tools": "certutil",
-    "media-types": "/etc/mime.types",
-  });
+  needPackages(packagesFor.site);
   const hash = createHash("sha256").update(process.versions.modules + generator);
   for (const path of manifests) hash.update(readFileSync(join(apps, path)));
   const cache = join(root, `node_modules/.cache/portal/site-${hash.digest("hex").slice(0, 12)}`);
-  if (existsSync(cache)) return cache;
+  return buildOnce(cache, fetchInto);
+}
 
-  const partial = `${cache}.partial`;
-  rmSync(partial, { recursive: true, force: true });
-  for (const path of manifests) cpSync(join(apps, path), join(partial, path));
+function fetchInto(folder) {
+  for (const path of manifests) cpSync(join(apps, path), join(folder, path));
   const env = {
     ...process.env,
     // SQLite is compiled against this Node's headers, without optimization to save minutes.
@@ -44,7 +32,7 @@ export function download() {
     CXXFLAGS: "-O0",
   };
   const run = (app, line) =>
-    execFileSync("sh", ["-c", line], { cwd: join(partial, app), env, stdio: "pipe" });
+    execFileSync("sh", ["-c", line], { cwd: join(folder, app), env, stdio: "pipe" });
   for (const app of ["shop", "blog"]) run(app, "npm install --no-audit --no-fund");
   run("api", "/usr/bin/pip3 download --dest wheels -r requirements.txt");
   run(".", `npx --yes ${generator} --view=pug docs`);
@@ -52,7 +40,5 @@ export function download() {
   // The server installs from a copy of that cache, whose entries are named after the registry.
   const npmrc = "cache=/srv/npm-cache offline=true audit=false registry=$(npm config get registry)";
   run("docs", `printf '%s\\n' ${npmrc} > .npmrc`);
-  downloadPackages(["caddy"], partial);
-  renameSync(partial, cache);
-  return cache;
+  downloadPackages(["caddy"], folder);
 }

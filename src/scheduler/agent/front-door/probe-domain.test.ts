@@ -1,4 +1,4 @@
-// An HTTP server stands in for Caddy. test/deploy/restore-failures.mjs covers TLS with the real one.
+// An HTTP server stands in for Caddy. test/deploy/restore-failures.test.mjs covers TLS with the real one.
 
 import { once } from "node:events";
 import { createServer } from "node:http";

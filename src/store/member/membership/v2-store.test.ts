@@ -1,4 +1,4 @@
-// test/deploy/control-planes.mjs checks these formats against etcd 3.5 and 3.6.
+// test/deploy/control-planes.test.mjs checks these formats against etcd 3.5 and 3.6.
 
 import { expect, test } from "vitest";
 import { Membership } from "./membership.ts";

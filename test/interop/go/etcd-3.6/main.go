@@ -1,4 +1,4 @@
-// The etcd server that kubeadm 1.34 installs. test/deploy/kubeadm.mjs converts its data.
+// The etcd server that kubeadm 1.34 installs. test/deploy/kubeadm.test.mjs converts its data.
 package main
 
 import (

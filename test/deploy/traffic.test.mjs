@@ -1,0 +1,96 @@
+// Tests the traffic between three servers: their certificates and tunnels, a power cut and a partition.
+import assert from "node:assert/strict";
+import { beforeAll, test } from "vitest";
+import { useFolder } from "../support/hooks.mjs";
+import { acme, curl, privateAddress, publicAddress } from "./cluster/data-centre.mjs";
+import { useDataCentre } from "./cluster/use-data-centre.mjs";
+
+const all = ["one", "two", "three"];
+const limits = { failingMs: 5_000, slowestMs: 5_000 };
+
+/** The apps listen only on loopback, so another server can reach them only through a tunnel. */
+const server =
+  'http.createServer((_, r) => r.end(os.hostname())).listen(process.env.PORT, "127.0.0.1")';
+const command = ["node", "-e", server];
+const apps = {
+  shop: { static: { "/static": "public" }, processes: { web: { run: command, count: 2 } } },
+  blog: { keep: ["uploads"], processes: { web: { run: command } } },
+};
+
+const centre = useDataCentre(useFolder("traffic"));
+
+beforeAll(async () => {
+  const one = await centre.addServer("one");
+  one.sh(`portal setup --private-address ${privateAddress("one")} ${acme}`);
+  for (const name of all.slice(1)) {
+    const file = one.sh("cat /etc/portal/setup/join.env");
+    (await centre.addServer(name)).sh(`portal setup --join - ${acme} <<'END'\n${file}\nEND`);
+  }
+  await centre.followMembers(all);
+  one.sh("portal agents drain one");
+  for (const [name, fields] of Object.entries(apps)) {
+    // The challenge reaches the youngest server, whereas the oldest one orders the certificate.
+    centre.pointDomain(`${name}.example.com`, all.toReversed());
+    const file = JSON.stringify({ app: name, domains: [`${name}.example.com`], ...fields });
+    one.sh(`mkdir -p /srv/${name}/public; cd /srv/${name}; echo style > public/app.css
+      cat > portal.yaml <<'END'\n${file}\nEND
+      portal deploy`);
+  }
+  one.sh("portal agents drain one --off");
+});
+
+const visit = (name, host, path = "/") =>
+  centre.machines.outside.until(
+    `${curl} --resolve ${host}:443:${publicAddress(name)} https://${host}${path}`,
+  );
+const placesOf = (app) =>
+  JSON.parse(centre.machines.one.sh(`portal worker show ${app} -w json`))
+    .instances.filter(({ ready }) => ready)
+    .map(({ agent }) => agent);
+const withinLimits = async (path, action) => {
+  const report = await centre.withVisitors(`https://shop.example.com${path}`, all, action);
+  console.log(JSON.stringify(report));
+  assert.ok(
+    report.failingMs <= limits.failingMs && report.slowestMs <= limits.slowestMs,
+    JSON.stringify(report),
+  );
+};
+
+test("every server serves every app and its files, after one order for each name", async () => {
+  for (const name of all) {
+    assert.ok(all.includes(await visit(name, "shop.example.com")));
+    assert.equal(await visit(name, "shop.example.com", "/static/app.css"), "style");
+    assert.equal(await visit(name, "blog.example.com"), placesOf("blog")[0]);
+  }
+  assert.equal(centre.machines.outside.sh("journalctl --unit pebble | grep -c 'Added order'"), "2");
+});
+
+test("a server that only visitors can reach sends them to the others", async () => {
+  const cut = "two";
+  await withinLimits("/", async () => {
+    centre.disconnect(cut, ["private"]);
+    centre.machines.outside.sh("sleep 6");
+    const plain = () => centre.machines.outside.sh(`${curl} http://${publicAddress(cut)}`);
+    assert.throws(plain, /ended with 7/, "the server still accepts connections");
+    centre.reconnect(cut);
+    await visit(cut, "shop.example.com");
+  });
+});
+
+test("after a power cut, the others serve the site and replace its instance", async () => {
+  const [lost] = placesOf("blog");
+  await withinLimits("/static/app.css", async () => {
+    await centre.cutPower(lost);
+    const waits = `its data is on agent ${lost}, which is offline`;
+    await centre.machines.one.until(`portal status --app blog | grep '${waits}'`);
+    await centre.machines.one.until("portal worker start shop --wait");
+    assert.deepEqual(
+      placesOf("shop").map((name) => name !== lost),
+      [true, true],
+    );
+  });
+  await withinLimits("/", async () => {
+    await centre.powerOn(lost);
+    await visit(lost, "shop.example.com");
+  });
+});

@@ -1,0 +1,63 @@
+// Tests Portal as new users install it. Real package managers install the tarball and the git URL
+// of the last commit, with dependencies from the registry. The standalone executable runs without
+// Node.
+//
+// The long form runs every combination of package manager, source and Node version. The others use
+// each at least once.
+import { mkdtempSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { afterEach, beforeAll, beforeEach, test } from "vitest";
+import { root } from "../../tools/support.mjs";
+import { useFolder } from "../support/hooks.mjs";
+import { isLong } from "../support/length.ts";
+import { checkExecutable } from "./executable.mjs";
+import { checkCompilers, checkMainJob, install } from "./installed.mjs";
+import { managers, nodes, Shell } from "./shell.mjs";
+
+const defaultMatrix = [
+  ["npm 10", "tarball", "Node 22"],
+  ["npm 11", "git", "Node 24"],
+  ["pnpm", "tarball", "Node 26"],
+  ["yarn", "tarball", "Node 20"],
+];
+const all = Object.keys(nodes).flatMap((node) =>
+  Object.keys(managers).flatMap((manager) =>
+    ["tarball", "git"].map((source) => [manager, source, node]),
+  ),
+);
+
+const work = useFolder("install");
+let sources;
+/** Each test has its own empty directory. */
+let folder;
+
+beforeAll(async () => {
+  const shell = new Shell(root);
+  const packed = await shell.run(`npm pack --silent --ignore-scripts --pack-destination '${work}'`);
+  const commit = await shell.run("git rev-parse HEAD");
+  sources = { tarball: join(work, packed.trim()), git: `git+file://${root}#${commit.trim()}` };
+});
+beforeEach(() => {
+  folder = mkdtempSync(join(work, "project-"));
+});
+afterEach(() => rm(folder, { recursive: true, force: true }));
+
+test.for(isLong ? all : defaultMatrix)(
+  "%s installs from %s on %s",
+  async ([manager, source, node]) => {
+    const shell = await Shell.withTools(folder, [nodes[node], managers[manager].tool]);
+    await install(shell, managers[manager], sources[source]);
+    await checkMainJob(shell, managers[manager]);
+  },
+);
+
+test("the package works with TypeScript 5 in every module resolution mode, and with Jest", () =>
+  checkCompilers(new Shell(folder), sources.tarball));
+
+test.for(isLong ? Object.keys(nodes) : ["Node 20"])(
+  "the executable built with %s runs standalone",
+  async (node) => {
+    await checkExecutable(await Shell.withTools(folder, [nodes[node]]));
+  },
+);
