@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { formatDuration, say } from "../../tools/support.mjs";
-import { withCacheLock } from "./cache-lock.mjs";
+import { withLock } from "../support/build-once.mjs";
 import { goBuild, goDownload, goOverlaidCopy, goSources } from "./go.mjs";
 import { listTestFiles, suitesOf } from "./test-files.mjs";
 
@@ -122,7 +122,8 @@ function ensureModule(module, binaries) {
     existsSync(stamp) &&
     readFileSync(stamp, "utf8") === inputs;
   if (isBuilt()) return;
-  withCacheLock(`go-${module}`, () => {
+  // CI builds in the background, and a test run may ask for the same programs meanwhile.
+  withLock(`${stamp}.lock`, () => {
     if (isBuilt()) return;
     buildModule(module, binaries);
     writeFileSync(stamp, inputs);

@@ -7,7 +7,6 @@ import { fileURLToPath } from "node:url";
 import { needPackages } from "../../tools/debian-packages.mjs";
 import { say } from "../../tools/support.mjs";
 import { loopDiskPackages } from "../support/loop-disk.mjs";
-import { withCacheLock } from "./cache-lock.mjs";
 
 /**
  * Maps each suite to its packages, and each package to a command or file that shows that it is
@@ -16,7 +15,7 @@ import { withCacheLock } from "./cache-lock.mjs";
 const needs = {
   cli: { zsh: "zsh" },
   dashboard: process.env.CHROMIUM ? {} : { chromium: "chromium" },
-  "disk-soak": loopDiskPackages,
+  "loop-disks": loopDiskPackages,
   "front-door": { caddy: "caddy", pebble: "pebble", openssl: "openssl" },
   "server-backup": { restic: "restic", sqlite3: "sqlite3" },
   native: {
@@ -35,9 +34,7 @@ const needs = {
  * error that lists them.
  */
 export function ensurePackages(suites) {
-  const packages = Object.assign({}, ...suites.map((suite) => needs[suite]));
-  // apt fails instead of waiting if another installation is in progress.
-  if (Object.keys(packages).length > 0) withCacheLock("apt", () => needPackages(packages));
+  needPackages(Object.assign({}, ...suites.map((suite) => needs[suite])));
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
