@@ -46,14 +46,15 @@ const sharedFlags = [
   "--max-semi-space-size=64",
 ];
 
-function compiledProjects(files: string[]) {
+function compiledProjects(files: string[], isQuiet: boolean) {
   const having = (isolation: string) =>
     files.filter((path) => isolationOf(path, repository.read(path)) === isolation);
   return [
     suiteProject("node:shared", {
       include: having("shared"),
       isolate: false,
-      execArgv: sharedFlags,
+      // Some tests provoke warnings on purpose.
+      execArgv: isQuiet ? [...sharedFlags, "--no-warnings"] : sharedFlags,
     }),
     suiteProject("node:alone", { include: having("alone") }),
     sourceProject("node:source", {
@@ -80,6 +81,7 @@ const suiteFiles = suites.map((name: string) => join(root, "test", name, "projec
 
 export default defineConfig(async ({ mode }) => {
   const selection = modes[mode];
+  const isQuiet = mode === "quick";
   if (selection) process.env.PORTAL_TEST_LENGTH = selection.length;
   const namesProjects = process.argv.some((word) => word.startsWith("--project"));
   const others = [];
@@ -87,11 +89,14 @@ export default defineConfig(async ({ mode }) => {
     others.push(...(await import(pathToFileURL(file).href)).default);
   return {
     test: {
-      projects: [...(selection ? compiledProjects(selection.files) : sourceProjects()), ...others],
+      projects: [
+        ...(selection ? compiledProjects(selection.files, isQuiet) : sourceProjects()),
+        ...others,
+      ],
       // Tests spend about half of their time waiting, so use more workers than cores.
       maxWorkers: Math.min(10, availableParallelism() + 2),
       sequence: { sequencer: LongestFirst },
-      reporters: [mode === "quick" ? "dot" : "default", "./tools/test/totals-reporter.mjs"],
+      reporters: [isQuiet ? "dot" : "default", "./tools/test/totals-reporter.mjs"],
       teardownTimeout: patience.timeout,
       slowTestThreshold: 3_000,
     },

@@ -1,5 +1,5 @@
 // Describes the identity with which an agent connects to the store. Agents with the same
-// credentials get the same description. See scheduler/agent/access-view.ts.
+// credentials get the same description. See scheduler/agent/lease/access-view.ts.
 
 import { createHash, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";

@@ -103,7 +103,7 @@ async function readCallers(client: Client): Promise<Caller[]> {
 
 /**
  * Describes what happens to a locked-out agent's workers, following the rules in
- * scheduler/agent/lease-watchdog.ts. An agent that records no identity predates those rules.
+ * scheduler/agent/lease/lease-watchdog.ts. An agent that records no identity predates those rules.
  */
 function effectOnWorkers(access: string | undefined, areAllAlike: boolean): string {
   if (access === undefined)
