@@ -30,7 +30,8 @@ export const posixTests = {
   ],
   "they expect POSIX paths or commands": [
     ["src/cli/context/tool-name.", "finds the command name"],
-    ["src/cli/worker/import-"],
+    ["src/cli/worker/import-action."],
+    ["src/cli/worker/import-input."],
     ["src/rpc/grpc/schema/load-proto.", "names a missing or malformed file"],
     ["src/scheduler/agent/directory/orphan-reaper.", "kills a process that left"],
     ["src/scheduler/agent/assignment/worker-channel.", "ignores invalid messages"],

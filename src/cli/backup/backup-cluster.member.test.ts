@@ -1,10 +1,17 @@
 import { cp, mkdir, readFile, rm, utimes } from "node:fs/promises";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import {
+  BackupWorld,
+  type Member,
+  ok,
+  right,
+  run,
+  wrong,
+} from "../../../test/support/backup-world.ts";
 import { Maintenance } from "../../client/maintenance.ts";
 import { fullName, incrementName } from "../../operations/backup/backup-names.ts";
 import { MockS3, refusal } from "../../operations/backup/s3/testing/mock-s3.ts";
-import { BackupWorld, type Member, ok, right, run, wrong } from "./testing/backup-world.ts";
 
 let world: BackupWorld;
 beforeEach(() => {

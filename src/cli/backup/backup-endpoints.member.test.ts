@@ -5,12 +5,12 @@ import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { BackupWorld, Member, ok, right, run } from "../../../test/support/backup-world.ts";
 import { freePorts } from "../../../test/support/free-ports.mjs";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Kv } from "../../client/kv/kv.ts";
 import { fullName } from "../../operations/backup/backup-names.ts";
 import { MemberSnapshots } from "../../store/member/snapshot/member-snapshots.ts";
-import { BackupWorld, Member, ok, right, run } from "./testing/backup-world.ts";
 
 let world: BackupWorld;
 beforeEach(() => {

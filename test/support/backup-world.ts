@@ -7,11 +7,11 @@ import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { freePorts } from "../../../../test/support/free-ports.mjs";
-import type { Client } from "../../../client/client.ts";
-import { Portal } from "../../../portal.ts";
-import { runCommandLine } from "../../cli.ts";
-import { testIo } from "../../testing/test-io.ts";
+import { runCommandLine } from "../../src/cli/cli.ts";
+import { testIo } from "../../src/cli/testing/test-io.ts";
+import type { Client } from "../../src/client/client.ts";
+import { Portal } from "../../src/portal.ts";
+import { freePorts } from "./free-ports.mjs";
 
 export const [right, wrong] = ["balance=1000", "balance=9000"];
 const fast = { "unsafe-no-fsync": "true", "compact-hash-check-time": "1h", "bcrypt-cost": "4" };
