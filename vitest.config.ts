@@ -3,15 +3,16 @@
 // The `node:*` projects need only Node, and run unless `--project` names others. By default, they
 // import the sources. A `--mode` from the table below selects files and their length, and runs them on
 // the compiled modules, which is several times faster for many files.
-import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { defineConfig } from "vitest/config";
+import { parseCLI } from "vitest/node";
 import { patience } from "./src/base/testing/patience.ts";
-import { isWindows } from "./tools/platform.mjs";
-import { root } from "./tools/support.mjs";
-import { isolationOf, isTestFile, kindOf, suites } from "./tools/test/kinds.mjs";
+import { isWindows, withSlashes } from "./tools/platform.mjs";
+import { fail, root } from "./tools/support.mjs";
+import { findSelectionError } from "./tools/test/check-selection.mjs";
+import { isolationOf, isTestFile, suites } from "./tools/test/kinds.mjs";
 import { LongestFirst } from "./tools/test/longest-first.mjs";
 import { posixReason } from "./tools/test/posix-tests.mjs";
 import { sourceProject, suiteProject } from "./tools/test/project.mjs";
@@ -19,8 +20,9 @@ import { isQuick } from "./tools/test/quick-set.mjs";
 import { Repository } from "./tools/test/repository.mjs";
 
 const repository = new Repository(root);
+const isUnsupported = (path: string) => isWindows && posixReason(path) !== undefined;
 const tests: string[] = repository.files.filter(
-  (path: string) => isTestFile(path) && !(isWindows && posixReason(path)),
+  (path: string) => isTestFile(path) && !isUnsupported(path),
 );
 const hasLength = (path: string) => /^import .*\/length\.ts";$/m.test(repository.read(path));
 
@@ -64,35 +66,55 @@ function compiledProjects(files: string[], isQuiet: boolean) {
   ];
 }
 
+/** These projects use patterns, so that watch mode finds new files. */
 function sourceProjects() {
+  const pattern = (kind: string) => `{src,sim,test,tools,bench,examples}/**/*${kind}.test.{ts,mjs}`;
+  // An `exclude` here would override the one on the command line.
+  const others = [
+    ...suites.map((name: string) => `test/${name}/**`),
+    ...repository.files.filter((path: string) => isTestFile(path) && isUnsupported(path)),
+  ].map((glob) => `!${glob}`);
   return [
     sourceProject("node:source", {
-      include: tests.filter((path) => kindOf(path) !== "process"),
+      include: [pattern(""), `!${pattern(".process")}`, ...others],
       globalSetup: "tools/test/first-build.mjs",
     }),
     sourceProject("node:programs", {
-      include: tests.filter((path) => kindOf(path) === "process"),
+      include: [pattern(".process"), ...others],
       globalSetup: "tools/test/build.mjs",
     }),
   ];
 }
 
-const suiteFiles = suites.map((name: string) => join(root, "test", name, "projects.mjs"));
+async function suiteProjects() {
+  const urls = suites.map((name: string) =>
+    pathToFileURL(join(root, "test", name, "projects.mjs")),
+  );
+  return (await Promise.all(urls.map((url: URL) => import(url.href)))).flatMap((it) => it.default);
+}
 
 export default defineConfig(async ({ mode }) => {
+  const command = parseCLI(["vitest", ...process.argv.slice(2)]);
   const selection = modes[mode];
   const isQuiet = mode === "quick";
   if (selection) process.env.PORTAL_TEST_LENGTH = selection.length;
-  const namesProjects = process.argv.some((word) => word.startsWith("--project"));
-  const others = [];
-  for (const file of namesProjects ? suiteFiles.filter(existsSync) : [])
-    others.push(...(await import(pathToFileURL(file).href)).default);
+  const namesProjects = command.options.project !== undefined;
+  const projects = [
+    ...(selection ? compiledProjects(selection.files, isQuiet) : sourceProjects()),
+    ...(namesProjects ? await suiteProjects() : []),
+  ];
+  const files = namesProjects
+    ? repository.files.filter((path: string) => /\.test\.\w+$/.test(path))
+    : (selection?.files ?? tests);
+  const error = findSelectionError(command, {
+    modes: Object.keys(modes),
+    projects: projects.map(({ test }) => test.name),
+    files: files.map((path: string) => withSlashes(join(root, path))),
+  });
+  if (error) fail(error);
   return {
     test: {
-      projects: [
-        ...(selection ? compiledProjects(selection.files, isQuiet) : sourceProjects()),
-        ...others,
-      ],
+      projects,
       // Tests spend about half of their time waiting, so use more workers than cores.
       maxWorkers: Math.min(10, availableParallelism() + 2),
       sequence: { sequencer: LongestFirst },

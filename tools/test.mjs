@@ -1,6 +1,6 @@
 // Starts Vitest for `npm test` and the other test scripts, and passes all arguments on. It installs
 // the packages first, and afterwards removes every process and temporary file that the tests left.
-// Without arguments, it runs the quick set. See docs/internals/testing.md.
+// Unless an argument selects tests, it runs the quick set. See docs/internals/testing.md.
 
 import { constants } from "node:os";
 import { join } from "node:path";
@@ -20,7 +20,18 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   });
 }
 
-const words = process.argv.length > 2 ? process.argv.slice(2) : ["--mode=quick"];
+const words = process.argv.slice(2);
+const { filter, options } = (await import("vitest/node")).parseCLI(["vitest", "run", ...words]);
+// The parser has printed the help.
+if (options.help) process.exit();
+const selections = [
+  filter[0],
+  options.mode,
+  options.project,
+  options.testNamePattern,
+  options.changed,
+];
+if (selections.every((value) => value === undefined)) words.push("--mode=quick");
 const vitest = join(root, "node_modules/vitest/vitest.mjs");
 const status = await scope.run([process.execPath, vitest, "run", ...words]);
 if (interruption) say(`interrupted by ${interruption}`);

@@ -6,8 +6,8 @@ const backupPrograms = "test/deploy/backup-programs.test.mjs";
 
 export default [
   suiteProject("deploy", {
-    include: ["test/deploy/**/*.test.mjs"],
-    exclude: [backupPrograms],
+    // An `exclude` here would override the one on the command line.
+    include: ["test/deploy/**/*.test.mjs", `!${backupPrograms}`],
     globalSetup: ["test/support/shared-folder.mjs", "test/deploy/install-packages.mjs"],
     env: {},
     // The files mostly wait, but some limit how long an outage may last, so only two run at once.

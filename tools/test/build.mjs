@@ -3,8 +3,13 @@ import { run } from "../support.mjs";
 
 export default async function setup(project) {
   project.onTestsRerun(build);
+  await buildOrExit();
+}
+
+export async function buildOrExit() {
   const { status } = await build();
-  if (status !== 0) throw new Error("The build failed, so no test can run.");
+  // After an exception, Vitest would bury the compiler's errors under the list of all test files.
+  if (status !== 0) process.exit(status);
 }
 
 /** The build runs in its own process, because it exits if the sources do not compile. */

@@ -11,22 +11,30 @@ const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const distFolder = new RegExp(`^${withSlashes(join(root, "dist/")).replace(/\W/g, "\\$&")}`);
 
 /**
+ * Vitest 4.1 cannot format the stack of an error in a cached global setup, and prints its own TypeError
+ * instead of the message. Global setups run in the environment `__vitest__`.
+ */
+const uncachedSetups = {
+  name: "uncached-setups",
+  configureVitest({ experimental_defineCacheKeyGenerator: defineKey }) {
+    defineKey(({ environment }) => (environment.name === "__vitest__" ? false : undefined));
+  },
+};
+
+/**
  * Returns a project whose tests import the compiled modules. It builds them before its own
  * `globalSetup` runs. `options` are Vitest's test options.
  */
 export function suiteProject(name, { globalSetup = [], ...options }) {
-  return {
-    ...sourceProject(name, {
-      ...options,
-      globalSetup: ["tools/test/build.mjs", globalSetup].flat(),
-    }),
-    plugins: [compiledModules(manifest)],
-  };
+  const setups = ["tools/test/build.mjs", globalSetup].flat();
+  const { plugins, test } = sourceProject(name, { ...options, globalSetup: setups });
+  return { plugins: [...plugins, compiledModules(manifest)], test };
 }
 
 /** Returns a project whose tests import the sources. */
 export function sourceProject(name, options) {
   return {
+    plugins: [uncachedSetups],
     test: {
       name,
       pool: "forks",

@@ -14,6 +14,7 @@ const promises = {
   ],
   "A schema checks typed values, and updates lose no concurrent change": [
     "src/client/typed/typed-keys.",
+    "src/client/typed/merge.",
     "src/client/kv/update.member.",
   ],
   "Watches miss no change": ["src/client/watch/"],

@@ -1,5 +1,6 @@
 // A Vitest reporter that adds to the built-in summary: the slowest files, the tests that
-// passed only when they were retried, and the line of totals that the scripts in .ci add up.
+// passed only when they were retried, and the line of totals that the scripts in .ci add up. It also
+// fails a run in which no test passed, for example because of a typo in a title.
 
 const slowFileMs = 30_000;
 
@@ -19,6 +20,7 @@ export default class TotalsReporter {
     // A file that does not load, or whose hook fails, has no failed test.
     const suites = modules.flatMap((module) => [module, ...module.children.allSuites()]);
     const otherErrors = [...suites.flatMap((suite) => suite.errors()), ...unhandledErrors];
+    if (passed.length === 0) process.exitCode = 1;
     console.log(`${passed.length} passed, ${tests("failed").length + otherErrors.length} failed`);
   }
 }
