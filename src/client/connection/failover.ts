@@ -18,6 +18,7 @@
 // HTTP/2 pings cannot replace the probe. etcd disconnects clients that ping more often than every
 // 5 s, and a member that is cut off from its peers still acknowledges pings.
 
+import { setMaxListeners } from "node:events";
 import { Backoff } from "../../base/async/backoff.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -36,8 +37,11 @@ import { damagedDataPrefix, EtcdErrors, isEtcdError } from "../../wire/errors.ts
 
 export interface FailoverDependencies {
   readonly clock: Clock;
-  /** Creates a channel that connects to the first reachable one of `targets`. */
-  openChannel(targets: readonly string[]): Channel;
+  /**
+   * Creates a channel that connects to the first reachable one of `targets`. With `hasWon`, it uses
+   * only the first target until that signal aborts.
+   */
+  openChannel(targets: readonly string[], hasWon?: AbortSignal): Channel;
   /** Sends a request that only a member with a quorum can answer. */
   probe(channel: Channel, signal: AbortSignal): Promise<unknown>;
 }
@@ -178,7 +182,9 @@ export class Failover {
     }
     if (await Promise.race([firstProbe, false])) return this.#resendAfterElection();
     if (signal.aborted) return;
-    const rivals = this.#rivalOrders().map(openChannel);
+    const hasWon = new AbortController();
+    setMaxListeners(0, hasWon.signal);
+    const rivals = this.#rivalOrders().map((order) => openChannel(order, hasWon.signal));
     const winner = await Promise.race([
       firstProbe.then(async (isServing) => {
         if (isDamaged) await delay(clock, patienceMs, signal);
@@ -189,11 +195,13 @@ export class Failover {
     if (winner === current) this.#resendAfterElection();
     else if (winner !== undefined && !this.#isClosed) this.#moveTo(winner);
     for (const rival of rivals) if (rival !== this.#channel) void rival.close();
+    hasWon.abort();
   }
 
   /**
    * Returns one list of targets for each other member, starting with that member. The rest of a list
-   * lets the channel reconnect as usual if it becomes the current one.
+   * lets the channel reconnect as usual if it becomes the current one. Before that, a slow connection
+   * must not make it fall back to the member that the client wants to leave.
    */
   #rivalOrders(): string[][] {
     const targets = this.#targets;

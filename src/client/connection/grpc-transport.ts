@@ -8,6 +8,7 @@ import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
 import type { Client as RpcClient } from "../../rpc/grpc/client-types.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
+import type { ResolverFactory } from "../../rpc/grpc/resolver/resolver.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import {
   AuthDefinition,
@@ -66,7 +67,11 @@ export function connectTransport(options: TransportOptions): Transport {
     http2Options: { keepsOrder: true, pendingStreamsMax: 2 * maxCalls },
     userAgent: "portal-client",
   };
-  const openChannel = (order: readonly string[]) => new Channel(order, channelOptions);
+  const openChannel = (order: readonly string[], hasWon?: AbortSignal) => {
+    if (!hasWon) return new Channel(order, channelOptions);
+    const resolvers = { members: firstUntil(order, hasWon) };
+    return new Channel(`members:///${order}`, { ...channelOptions, resolvers });
+  };
   if (new Set(targets).size < 2) return transportOver(openChannel(targets));
   const failover = new Failover(targets, {
     clock: systemClock,
@@ -75,6 +80,19 @@ export function connectTransport(options: TransportOptions): Transport {
   });
   // The stubs need only `start`, `keepsOrder` and `close` of a channel.
   return { ...transportOver(failover as unknown as Channel), failover };
+}
+
+/** Resolves to the first of the targets, and to all of them once `signal` has aborted. */
+function firstUntil(targets: readonly string[], signal: AbortSignal): ResolverFactory {
+  return (_, listener) => {
+    const report = () => {
+      const addresses = signal.aborted ? targets : targets.slice(0, 1);
+      listener.onResolved({ endpoints: addresses.map((address) => ({ address })) });
+    };
+    signal.addEventListener("abort", report);
+    report();
+    return { resolveNow() {}, close: () => signal.removeEventListener("abort", report) };
+  };
 }
 
 /** Node ignores text that is not PEM, and then trusts no server. */
