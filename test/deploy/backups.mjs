@@ -1,4 +1,4 @@
-// What the tests of backups and restores share: the programs, the app in restore/, and an S3 server.
+// The fixtures of the backup and restore tests: the programs, the app in restore/, and an S3 server.
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll } from "vitest";

@@ -29,7 +29,7 @@ const restores = [
  */
 export function testBackupChain(kind, { isBrief = false } = {}) {
   const fresh = temporaryPaths("backup");
-  /** What the tests share. `hashes` maps the revision of each backup to the source's hash. */
+  /** The state of the tests. `hashes` maps the revision of each backup to the source's hash. */
   const chain = { kind, fresh, hashes: new Map() };
   beforeAll(async () => {
     const source = await startServer(kind);

@@ -9,7 +9,7 @@ import type { LogPosition } from "../../raft/raft-log.ts";
 import { logDiscard } from "../../wal/log-discard.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
 
-/** What a start has learned about the member from its files. */
+/** The facts about the member that its start has read from its files. */
 export interface RecoveredState {
   readonly memberId: bigint;
   readonly applied: LogPosition;

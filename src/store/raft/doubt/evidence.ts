@@ -12,7 +12,7 @@ import type { Report } from "./inquiry.ts";
 /** An event that loses nothing, but leaves the same evidence as a loss. */
 export type HarmlessCause = "powerCut" | "move";
 
-/** What a member's own files reveal about a possible loss. */
+/** Describes a possible loss, as the member's own files reveal it. */
 export interface Loss {
   /**
    * The last term in which the member may have voted or acknowledged entries. If it is undefined,

@@ -44,7 +44,7 @@ type AccountingProof = "allReported" | "recordedAbsence";
 /** A reason to support a candidate without a proof. */
 export type Assumption = HarmlessCause | "acceptedLoss";
 
-/** What the member takes for granted beyond the evidence. */
+/** The facts that the member takes for granted beyond the evidence. */
 export interface Assumptions {
   /** Set once the member has stopped waiting for silent voters. */
   readonly silentVoters: Assumption | undefined;
