@@ -106,7 +106,9 @@ export class DiskFaults {
       for (const { name } of others) network.setRule(name, victim.name, { delayMs: 200 });
     await this.#damages.next().value(victims);
     if (!isDisturbed) return;
-    await until("the repair begins", () => isRepairing(victim), discoveryMs).catch(() => {});
+    // A short repair can end between two polls, so the outage follows in any case.
+    const deadline = performance.now() + discoveryMs;
+    await until("the repair begins", () => performance.now() > deadline || isRepairing(victim));
     await sleep(this.#random.between(0, 500));
     await this.#outages.next().value(this.#random.pick([victim, ...victims]));
     network.heal();
