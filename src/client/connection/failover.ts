@@ -38,10 +38,10 @@ import { damagedDataPrefix, EtcdErrors, isEtcdError } from "../../wire/errors.ts
 export interface FailoverDependencies {
   readonly clock: Clock;
   /**
-   * Creates a channel that connects to the first reachable one of `targets`. With `hasWon`, it uses
+   * Creates a channel that connects to the first reachable one of `targets`. With `searchEnd`, it uses
    * only the first target until that signal aborts.
    */
-  openChannel(targets: readonly string[], hasWon?: AbortSignal): Channel;
+  openChannel(targets: readonly string[], searchEnd?: AbortSignal): Channel;
   /** Sends a request that only a member with a quorum can answer. */
   probe(channel: Channel, signal: AbortSignal): Promise<unknown>;
 }
@@ -182,9 +182,9 @@ export class Failover {
     }
     if (await Promise.race([firstProbe, false])) return this.#resendAfterElection();
     if (signal.aborted) return;
-    const hasWon = new AbortController();
-    setMaxListeners(0, hasWon.signal);
-    const rivals = this.#rivalOrders().map((order) => openChannel(order, hasWon.signal));
+    const searchEnd = new AbortController();
+    setMaxListeners(0, searchEnd.signal);
+    const rivals = this.#rivalOrders().map((order) => openChannel(order, searchEnd.signal));
     const winner = await Promise.race([
       firstProbe.then(async (isServing) => {
         if (isDamaged) await delay(clock, patienceMs, signal);
@@ -195,7 +195,7 @@ export class Failover {
     if (winner === current) this.#resendAfterElection();
     else if (winner !== undefined && !this.#isClosed) this.#moveTo(winner);
     for (const rival of rivals) if (rival !== this.#channel) void rival.close();
-    hasWon.abort();
+    searchEnd.abort();
   }
 
   /**

@@ -67,9 +67,9 @@ export function connectTransport(options: TransportOptions): Transport {
     http2Options: { keepsOrder: true, pendingStreamsMax: 2 * maxCalls },
     userAgent: "portal-client",
   };
-  const openChannel = (order: readonly string[], hasWon?: AbortSignal) => {
-    if (!hasWon) return new Channel(order, channelOptions);
-    const resolvers = { members: firstUntil(order, hasWon) };
+  const openChannel = (order: readonly string[], searchEnd?: AbortSignal) => {
+    if (!searchEnd) return new Channel(order, channelOptions);
+    const resolvers = { members: firstUntil(order, searchEnd) };
     return new Channel(`members:///${order}`, { ...channelOptions, resolvers });
   };
   if (new Set(targets).size < 2) return transportOver(openChannel(targets));
