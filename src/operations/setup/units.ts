@@ -34,7 +34,7 @@ export async function readUnit(host: Host, name: string) {
   };
 }
 
-/** As in systemctl, a name without a suffix is that of a service. */
+/** A name without a suffix refers to a service, as it does for systemctl. */
 function fileOf(name: string): string {
   return name.includes(".") ? name : `${name}.service`;
 }
