@@ -3,6 +3,7 @@
 import type { HostPort } from "../../../base/text/address.ts";
 import { TunnelClient } from "../../../io/net/tunnel.ts";
 import type { EndpointRecord, ListenerRecord } from "../../shared/model/endpoint-records.ts";
+import type { RequestReport } from "../../shared/model/request-reports.ts";
 import { DomainListener } from "./domain-listener.ts";
 import { MachineProbe } from "./machine-probe.ts";
 import { ServedDomains } from "./served-domains.ts";
@@ -34,6 +35,8 @@ export type OnReport = (worker: string, report: ListenerRecord | undefined) => v
 export interface AddressTableDependencies
   extends Omit<StableAddressDependencies, "onChange" | "space" | "tunnels" | "probe"> {
   readonly onReport: OnReport;
+  /** Called about once a second for each site that has had requests. */
+  readonly onRequests?: ((report: RequestReport) => void) | undefined;
   /** The path for the `DomainListener`. Without one, domains are not served. */
   readonly siteSocket?: string | undefined;
 }

@@ -12,6 +12,8 @@ export const endpointRecordSchema = z.object({
   fencingToken: z.number().int(),
   /** Only a `ready` instance gets traffic. A `draining` one waits for the listener records. */
   state: z.enum(["ready", "unready", "draining"]),
+  /** A ready instance that seems to be frozen gets traffic only if no other instance can take it. */
+  isSuspect: z.boolean().optional(),
   /** Agents with the same value reach the instance over loopback, and all others at `host`. */
   machine: z.string(),
   host: z.string(),
@@ -64,6 +66,8 @@ export const listenerRecordSchema = z.object({
   revision: z.number().int(),
   /** Keys of the endpoint records that are not `ready`, but to which the agent has connections. */
   busy: z.array(z.string()),
+  /** Present while all of a site's requests through this agent fail. It has the latest cause. */
+  outage: z.string().max(1_000).optional(),
 });
 
 /** `maintenance` is never stored here. See traffic/maintenance-routes.ts. */
