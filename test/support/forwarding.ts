@@ -24,6 +24,7 @@ import type {
   EndpointRecord,
   ListenerRecord,
 } from "../../src/scheduler/shared/model/endpoint-records.ts";
+import type { RequestReport } from "../../src/scheduler/shared/model/request-reports.ts";
 import type { Site } from "../../src/scheduler/shared/model/site.ts";
 import { freePorts } from "./free-ports.mjs";
 import { until } from "./until.mjs";
@@ -42,6 +43,7 @@ export const handshake = head("GET /", "Connection: Upgrade", "Upgrade: websocke
 export class Forwarding {
   readonly clock = new ManualClock();
   report: ListenerRecord | undefined;
+  readonly #requests: RequestReport[] = [];
   readonly #table: AddressTable;
   readonly #target: { host: string; port: number } | { path: string };
   readonly #settings: Pick<EndpointRecord, "site" | "expose">;
@@ -74,6 +76,7 @@ export class Forwarding {
       clock: this.clock,
       log,
       onReport,
+      onRequests: (report) => this.#requests.push(report),
       siteSocket,
     });
     void this.#table.listenForDomains();
@@ -91,6 +94,12 @@ export class Forwarding {
     this.#agent.destroy();
     for (const socket of this.#sockets) socket.destroy();
     await this.passUntil(this.#table.close());
+  }
+
+  /** Fetches a report as the agent does, and returns all reports so far. */
+  requests(): RequestReport[] {
+    this.#table.reportRequests();
+    return this.#requests;
   }
 
   shedConnections(): number {

@@ -277,6 +277,8 @@ export function settingsOfFlags(
       static: noFlag,
       fallback: noFlag,
       trustedProxies: noFlag,
+      responseTimeoutMs: noFlag,
+      streamRequests: noFlag,
     }),
     publish: group<"publish">({ to: flags.publish, name: noFlag, port: noFlag, metadata: noFlag }),
     resources: group<"resources">({

@@ -35,7 +35,7 @@ export type OnReport = (worker: string, report: ListenerRecord | undefined) => v
 export interface AddressTableDependencies
   extends Omit<StableAddressDependencies, "onChange" | "space" | "tunnels" | "probe"> {
   readonly onReport: OnReport;
-  /** Called about once a second for each site that has had requests. */
+  /** Receives the requests that a site has had since its previous report. */
   readonly onRequests?: ((report: RequestReport) => void) | undefined;
   /** The path for the `DomainListener`. Without one, domains are not served. */
   readonly siteSocket?: string | undefined;
@@ -79,6 +79,11 @@ export class AddressTable implements Addresses {
     await this.#domainListener.listener;
   }
 
+  /** Calls `onRequests` for each site that has had requests. */
+  reportRequests(): void {
+    for (const address of this.#addresses.values()) this.#reportRequestsOf(address);
+  }
+
   /** Makes clients reconnect where that loses no request. Returns the number of open connections. */
   shedConnections(): number {
     let count = this.#domainListener?.shedConnections() ?? 0;
@@ -91,10 +96,18 @@ export class AddressTable implements Addresses {
     await Promise.all([...closing, this.#domainListener?.close(closeTimeoutMs)]);
   }
 
+  #reportRequestsOf({ recorder }: StableAddress): void {
+    const report = recorder?.take();
+    if (report) this.#dependencies.onRequests?.(report);
+  }
+
   #add(worker: string): void {
     const onChange = () => {
       const isOver = address.isUnused && this.#addresses.get(worker) === address;
-      if (isOver) this.#addresses.delete(worker);
+      if (isOver) {
+        this.#reportRequestsOf(address);
+        this.#addresses.delete(worker);
+      }
       this.#dependencies.onReport(worker, this.#addresses.get(worker)?.report);
     };
     const machine = this.#machine;

@@ -16,6 +16,7 @@ import type { TunnelClient } from "../../../io/net/tunnel.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { MachineProbe } from "./machine-probe.ts";
 import type { SpoolSpace } from "./spool.ts";
+import { TrafficHealth } from "./traffic-health.ts";
 
 export interface BackendPoolDependencies {
   readonly network: Pick<Network, "connect">;
@@ -49,7 +50,7 @@ export interface InstanceRef {
  */
 export interface Upstream {
   readonly connection: Connection;
-  readonly instance: InstanceRef & Pick<Backend, "keepsAlive" | "isWithdrawn">;
+  readonly instance: InstanceRef & Pick<Backend, "speaksHttp" | "health" | "isWithdrawn">;
   /** Closes the connection, or keeps it for `takeIdle` if it is between two exchanges. */
   readonly release: (isReusable?: boolean) => void;
 }
@@ -86,8 +87,13 @@ interface Backend extends InstanceRef {
   /** The links without a user, oldest first. */
   readonly idle: Link[];
   idleTimer?: Timer | undefined;
-  /** Whether any response has kept its connection open. Users set it at each response. */
-  keepsAlive?: boolean;
+  /** Users set it at the first HTTP response. */
+  speaksHttp?: boolean;
+  readonly health: TrafficHealth;
+  /** See `EndpointRecord.isSuspect`. */
+  isFrozen?: boolean;
+  /** Why the latest dial has failed. */
+  dialError?: string | undefined;
   /** Whether the instance is no longer ready. */
   isWithdrawn: boolean;
   /** Whether the instance is withdrawn, but still serves files that other generations lack. */
@@ -130,14 +136,10 @@ export class BackendPool {
     return [...this.#withdrawn].map(({ id }) => id);
   }
 
-  /**
-   * What the responses so far reveal about the program. A server that handles one request at a time
-   * cannot keep connections open, so one that never does is treated as such.
-   */
-  get style(): "serial" | "concurrent" | undefined {
-    const seen = [...this.#ready.values()].map(({ keepsAlive }) => keepsAlive);
-    if (seen.includes(false)) return "serial";
-    return seen.includes(true) ? "concurrent" : undefined;
+  /** Explains why `connect` has found no instance. */
+  get obstacle(): string {
+    const error = [...this.#ready.values()].find((it) => it.dialError)?.dialError;
+    return error ? `no instance accepts connections: ${error}` : "no instance is ready";
   }
 
   /** Sets the address of a ready instance, or withdraws the instance if `address` is undefined. */
@@ -148,7 +150,8 @@ export class BackendPool {
     this.#ready.delete(id);
     if (address) {
       const unused = { isWithdrawn: false, failures: 0, suspectUntilMs: 0, lastTurn: 0 };
-      this.#ready.set(id, { ...instance, address, links: new Set(), idle: [], ...unused });
+      const health = new TrafficHealth(this.#dependencies.clock);
+      this.#ready.set(id, { ...instance, address, health, links: new Set(), idle: [], ...unused });
       this.#added.wake();
     }
     if (!before) return;
@@ -163,6 +166,12 @@ export class BackendPool {
     }
     if (before.links.size > 0 || before.isLingering) this.#withdrawn.add(before);
     for (const { user } of [...before.links]) user?.onWithdrawn();
+  }
+
+  /** A frozen instance keeps its connections, but it is tried last. */
+  setFrozen({ id }: InstanceRef, isFrozen: boolean): void {
+    const backend = this.#ready.get(id);
+    if (backend) backend.isFrozen = isFrozen;
   }
 
   /** Withdraws an instance that no longer exists. If its machine died, its connections stay open. */
@@ -227,7 +236,9 @@ export class BackendPool {
       id === avoid?.id || isUnreachable || suspectUntilMs > this.#dependencies.clock.now();
     const isSibling = ({ agent }: Backend) => agent === avoid?.agent;
     const compare = (a: Backend, b: Backend) =>
+      Number(a.isFrozen ?? false) - Number(b.isFrozen ?? false) ||
       Number(isSuspect(a)) - Number(isSuspect(b)) ||
+      Number(a.health.isFailing) - Number(b.health.isFailing) ||
       Number(isSibling(a)) - Number(isSibling(b)) ||
       (rank ? rank(a) - rank(b) : 0) ||
       a.links.size - a.idle.length - (b.links.size - b.idle.length) ||
@@ -262,6 +273,7 @@ export class BackendPool {
     if (!connection || (backend.isWithdrawn && !user.only) || user.isCancelled())
       return void close();
     backend.failures = 0;
+    backend.dialError = undefined;
     backend.suspectUntilMs = 0;
     const idleHandler = { onData: close, onWritable: close, onEnd: close, onClose: close };
     const release = (isReusable = false) => {
@@ -300,8 +312,7 @@ export class BackendPool {
       const error = new Error(`the machine at ${address.host} does not answer`);
       if (!wasUnreachable) log.warn(`avoiding an instance of ${this.#worker}: ${error.message}`);
       for (const { user, upstream } of [...links]) {
-        if (address.isRemoteSite || backend.keepsAlive !== undefined)
-          upstream?.connection.destroy(error);
+        if (address.isRemoteSite || backend.speaksHttp) upstream?.connection.destroy(error);
         else user?.onLost();
       }
     }
@@ -317,6 +328,7 @@ export class BackendPool {
 
   #noteFailure(backend: Backend, error: unknown): undefined {
     const { clock, log } = this.#dependencies;
+    backend.dialError = errorText(error);
     // The dials of a burst of clients fail together, and count as one failure.
     if (backend.suspectUntilMs > clock.now()) return;
     backend.suspectUntilMs = clock.now() + backoffDelayMs(suspicion, backend.failures++);

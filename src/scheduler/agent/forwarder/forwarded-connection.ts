@@ -13,8 +13,9 @@
 // of the response, the request is sent again. That happens only once, so that a request that
 // crashes instances does not crash all of them.
 //
-// Slow clients. A request is held until its body is complete, and a response is read ahead of a
-// slow client, as `mustHold` and `#currentWait` specify. No byte of a response is ever delayed.
+// Slow clients. A site holds a request until its body is complete (`SiteRequest.hold`), and a
+// response is read ahead of a slow client. No byte of a response is ever delayed. Both depend only
+// on the settings and on the message itself, and never on earlier exchanges.
 //
 // Every event updates the state and then calls `#advance`, which derives all further actions from
 // it. An ordinary request thus needs neither a promise nor a timer.
@@ -23,40 +24,31 @@ import type { Connection, ConnectionHandler } from "../../../io/net/network.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { BackendPool, ConnectOptions, InstanceRef, Upstream } from "./backend-pool.ts";
 import { HeldChunks } from "./held-chunks.ts";
-import { type Head, headerOf, isPersistent, MessageReader, safeMethods } from "./message-reader.ts";
-import { answerBytes, isDroppedTrailer, refusal, SiteRequest } from "./site-request.ts";
+import { type Head, isPersistent, MessageReader, safeMethods } from "./message-reader.ts";
+import { causes, type Failure, failures } from "./request-failures.ts";
+import type { RequestTrace } from "./request-trace.ts";
+import {
+  answerBytes,
+  isDroppedTrailer,
+  type Routing,
+  refusal,
+  SiteRequest,
+} from "./site-request.ts";
 import type { Answer } from "./site-rules.ts";
-import { maxSpooledBytes, Spool, type SpoolSpace } from "./spool.ts";
+import { Spool, type SpoolSpace } from "./spool.ts";
+import { type Wait, WaitTimer } from "./waits.ts";
 
 export interface ForwardedConnectionDependencies {
   /** A plain address has a pool, and a site has a function that routes each request. */
   readonly pool?: BackendPool;
-  readonly route?: (request: Head) => SiteRequest | Answer;
+  readonly route?: (request: Head) => Routing;
   readonly clock: Clock;
   readonly space: SpoolSpace;
   readonly onClose: (connection: ForwardedConnection) => void;
 }
 
-/** What a connection can wait for, and how long it waits without progress. */
-const timeoutsMs = {
-  instance: Infinity,
-  /** Exceeds the usual keep-alive timeouts of clients and load balancers, so that they close first. */
-  request: 120_000,
-  /** After the instance has closed. Node.js and Apache announce five seconds to the client. */
-  reuse: 5_000,
-  /** The rest of a request. For a head, the time counts from its first byte. */
-  rest: 60_000,
-  /** A client that pauses a held request may be waiting for an early response. */
-  pause: 2_000,
-  probe: 5_000,
-  /** Only a client that blocks for this long is worth the copies of reading ahead. */
-  slowReader: 500,
-  reader: 600_000,
-  close: 120_000,
-};
 const maxRepeatBytes = 131_072;
 const maxUnreadBytes = 65_536;
-const invalidResponse = "The site did not send a valid response.";
 const noBytes = Buffer.alloc(0);
 
 export class ForwardedConnection {
@@ -64,7 +56,7 @@ export class ForwardedConnection {
   readonly #client: Connection;
   readonly #dependencies: ForwardedConnectionDependencies;
   readonly #requests = new MessageReader("request");
-  #responses = new MessageReader("response");
+  #responses: MessageReader;
   readonly #toInstance: Spool;
   readonly #toClient: Spool;
   /** The client's bytes that wait for the end of the current exchange. */
@@ -76,6 +68,7 @@ export class ForwardedConnection {
   #request: Head | undefined;
   #response: Head | undefined;
   #site: SiteRequest | undefined;
+  #trace: RequestTrace | undefined;
   #heldChunks: HeldChunks | undefined;
   /** The current request in Latin-1, or undefined if it must not be sent again. */
   #repeatable: string | undefined = "";
@@ -85,11 +78,12 @@ export class ForwardedConnection {
   #hasClientEnded = false;
   #hasInstanceEnded = false;
   #endsWhenIdle = false;
-  #quietMs = 0;
+  readonly #waits = new WaitTimer();
   #timer: Timer | undefined;
 
   constructor(client: Connection, dependencies: ForwardedConnectionDependencies) {
     this.isSite = dependencies.route !== undefined;
+    this.#responses = this.#newResponseReader();
     this.#client = client;
     this.#dependencies = dependencies;
     this.#toInstance = new Spool(dependencies.space);
@@ -98,7 +92,7 @@ export class ForwardedConnection {
     client.handler = {
       onData: (chunk) => {
         if (this.#phase === "ending") return;
-        if (this.#phase !== "none" || this.#requests.isBetween) this.#quietMs = 0;
+        if (this.#phase !== "none" || this.#requests.isBetween) this.#waits.noteProgress();
         this.#unread = this.#unread.length > 0 ? Buffer.concat([this.#unread, chunk]) : chunk;
         this.#advance();
         // The next read overwrites the chunk.
@@ -138,11 +132,11 @@ export class ForwardedConnection {
     onData: (chunk) => this.#readResponse(chunk),
     onWritable: () => this.#onWritable(this.#toInstance),
     onEnd: () => this.#onInstanceGone("end"),
-    onClose: (error) => this.#onInstanceGone(error ? "error" : "close"),
+    onClose: (error) => this.#onInstanceGone(error ?? "close"),
   };
 
   #onWritable(spool: Spool): void {
-    this.#quietMs = 0;
+    this.#waits.noteProgress();
     spool.onWritable();
     this.#advance();
   }
@@ -203,7 +197,7 @@ export class ForwardedConnection {
       const part = reader.read(chunk, 0);
       this.#unread = reader.offset < chunk.length ? chunk.subarray(reader.offset) : noBytes;
       if (!this.isSite) this.#send(chunk.subarray(0, reader.offset));
-      if (typeof part === "number") this.#fail(part, "The request is not valid HTTP/1.1.");
+      if (typeof part === "number") this.#refuseRequest(part);
       else if (typeof part === "object" && "fields" in part) this.#beginExchange(part);
       else if (part && this.#heldChunks) this.#heldChunks.add(part, reader.isBetween);
       else if (part && this.isSite && !isDroppedTrailer(part)) this.#send(part);
@@ -220,33 +214,38 @@ export class ForwardedConnection {
   #beginExchange(request: Head): void {
     this.#request = request;
     this.#phase = "waiting";
+    this.#waits.noteRequest();
     this.#mayRepeat = true;
     this.#keepsClient = isPersistent(request);
     this.#requests.expectBody(request.length ?? 0);
     if (!safeMethods.has(request.method)) this.#repeatable = undefined;
-    const site = this.#dependencies.route?.(request);
-    if (site && !(site instanceof SiteRequest)) return this.#answer(site);
+    if (!this.#dependencies.route) return;
+    const { destination, trace } = this.#dependencies.route(request);
+    this.#trace = trace;
+    if (destination instanceof SiteRequest) this.#beginSiteRequest(request, destination);
+    else if ("cause" in destination) this.#fail(destination);
+    else this.#answer(destination);
+  }
+
+  #beginSiteRequest(request: Head, site: SiteRequest): void {
     this.#site = site;
-    let asksInstance = false;
-    if (request.length) {
-      const style = this.#pool?.style;
-      const expects = request.isHttp11 && /^100-continue$/i.test(headerOf(request, "expect"));
-      // Only an instance that surely speaks HTTP/1.1 gets to decide (RFC 9110, section 10.1.1).
-      asksInstance = expects && (!site || style === "concurrent");
-      if (expects && !asksInstance) this.#toClient.push("HTTP/1.1 100 Continue\r\n\r\n");
-      const mayHold = !asksInstance && !this.#upstream && !this.#dialling;
-      if (mayHold && mustHold(request.length, style === "serial", this.isSite))
-        this.#phase = "holding";
-    }
-    if (site && this.#phase === "holding" && request.length === "chunked") {
+    if (site.hold) this.#phase = "holding";
+    if (site.hold && site.expectsContinue) this.#toClient.push("HTTP/1.1 100 Continue\r\n\r\n");
+    if (site.hold && request.length === "chunked") {
       this.#heldChunks = new HeldChunks(site, this.#toInstance);
       this.#repeatable = undefined;
-    } else if (site) this.#send(site.requestHead(asksInstance));
+    } else this.#send(site.requestHead());
+  }
+
+  #refuseRequest(status: number): void {
+    const { partialHead, problem } = this.#requests;
+    this.#trace ??= partialHead && this.#dependencies.route?.(partialHead).trace;
+    this.#fail(failures.invalidRequest(status, problem));
   }
 
   #needsInstance(): boolean {
     if (this.#phase !== "none") return this.#phase === "waiting" || this.#phase === "tunnel";
-    if (this.isSite || this.#pool?.style === "serial") return false;
+    if (this.isSite) return false;
     // Connect before any data arrives, because in some protocols the server speaks first.
     return !this.#toInstance.isEmpty || (!this.#isHttp && !this.#hasInstanceEnded);
   }
@@ -269,7 +268,7 @@ export class ForwardedConnection {
       if (options.isCancelled()) return upstream?.release();
       this.#dialling = undefined;
       if (upstream) this.#attach(upstream);
-      else if (this.isSite) this.#fail(503, "The site has no ready instance.");
+      else if (this.isSite) this.#fail(failures.noInstance(pool.obstacle));
       else this.destroy();
       this.#advance();
     });
@@ -281,6 +280,8 @@ export class ForwardedConnection {
     this.#toInstance.target = upstream.connection;
     upstream.connection.handler = this.#instanceHandler;
     this.#site?.pin(upstream.instance);
+    if (this.#trace) this.#trace.instance = upstream.instance;
+    this.#waits.noteProgress();
   }
 
   /** Gives up the instance and the bytes that wait for it. */
@@ -288,8 +289,12 @@ export class ForwardedConnection {
     this.#upstream?.release(isReusable);
     this.#upstream = this.#dialling = undefined;
     this.#toInstance.clear();
-    this.#quietMs = 0;
-    if (!isReusable) this.#responses = new MessageReader("response");
+    this.#waits.noteProgress();
+    if (!isReusable) this.#responses = this.#newResponseReader();
+  }
+
+  #newResponseReader(): MessageReader {
+    return new MessageReader("response", { isLenient: this.isSite });
   }
 
   #repeat(avoid?: InstanceRef): void {
@@ -303,7 +308,7 @@ export class ForwardedConnection {
     const upstream = this.#upstream;
     const reader = this.#responses;
     this.#mayRepeat = false;
-    this.#quietMs = 0;
+    this.#waits.noteProgress();
     for (let at = 0; at < chunk.length && this.#upstream === upstream; at = reader.offset) {
       const isUnasked = this.#phase === "none" || this.#phase === "answered";
       // Such bytes must not be taken for the response to another client.
@@ -314,10 +319,11 @@ export class ForwardedConnection {
       if (isUnasked) this.#becomeTunnel();
       const part = reader.read(chunk, at);
       if (!this.isSite) this.#toClient.push(chunk.subarray(at, reader.offset));
-      if (typeof part === "number") this.#fail(502, invalidResponse);
+      if (typeof part === "number") this.#fail(failures.invalidResponse(reader.problem));
       else if (typeof part === "object" && "fields" in part)
         this.#beginResponse(part, chunk.subarray(reader.offset));
       else if (part) this.#site?.relay(part, this.#toClient);
+      if (this.#trace && part instanceof Buffer) this.#trace.bytes += part.length;
       if (this.#phase === "responding" && reader.isBetween) this.#phase = "answered";
     }
     this.#advance();
@@ -328,7 +334,7 @@ export class ForwardedConnection {
     const upstream = this.#upstream as Upstream;
     const site = this.#site;
     const { status } = response;
-    if (status === 101 && site && !site.isWebSocket) return this.#fail(502, invalidResponse);
+    if (status === 101 && site && !site.upgrade) return this.#fail(failures.unaskedUpgrade);
     if (status < 200 && status !== 101)
       return this.#toClient.push(site?.interimHead(response) ?? "");
     if (this.#isRepeatable && site?.looksElsewhere(response, upstream.instance))
@@ -341,8 +347,10 @@ export class ForwardedConnection {
     this.#response = response;
     this.#isHttp = true;
     this.#responses.expectBody(length);
-    if (!isUpgrade && (site || this.#keepsClient)) upstream.instance.keepsAlive ||= keepsAlive;
-    this.#toClient.mayGrow = !isUpgrade && upstream.instance.keepsAlive === false;
+    this.#trace?.respond(status);
+    upstream.instance.speaksHttp ||= !isUpgrade;
+    // A server that closes the connection unasked may serve no other client until then.
+    this.#toClient.mayGrow = !isUpgrade && !keepsAlive && (this.isSite || this.#keepsClient);
     if (site) {
       // After an early response, the client may never send the rest of its request.
       const mayKeep = this.#isRequestSent && !this.#endsWhenIdle;
@@ -355,27 +363,31 @@ export class ForwardedConnection {
 
   #finishExchange(): boolean {
     if (this.#phase !== "answered") return false;
+    if (this.#trace && this.#site?.hold === "stream" && !this.#requests.isBetween)
+      this.#trace.cause ??= causes.unreadBody;
+    this.#trace?.end();
     if (!this.#keepsClient && this.#toClient.isEmpty) this.#client.end();
     // An instance that has answered early may still want the body.
     if (this.#upstream && !this.#isRequestSent) return false;
-    // A server that has refused a WebSocket may no longer read requests from that connection.
-    const isReusable = this.#response && isPersistent(this.#response) && !this.#site?.isWebSocket;
+    // A server that has refused an upgrade may no longer read requests from that connection.
+    const isReusable = this.#response && isPersistent(this.#response) && !this.#site?.upgrade;
     if (this.isSite) this.#detach(isReusable);
     this.#phase = "none";
-    this.#request = this.#response = this.#site = this.#heldChunks = undefined;
+    this.#request = this.#response = this.#site = this.#trace = this.#heldChunks = undefined;
     this.#repeatable = "";
     if (!this.#keepsClient || !this.#requests.isBetween) this.#end();
     return true;
   }
 
   /** An instance is "lost" if its record has expired. Its connections may stay open forever. */
-  #onInstanceGone(how: "end" | "close" | "error" | "lost"): void {
+  #onInstanceGone(how: "end" | "close" | "lost" | Error): void {
     if (!this.#upstream) return;
     if (this.#mayRepeat && this.#isRepeatable && !this.#site?.probe) {
+      if (this.isSite) this.#upstream.instance.health.note("failed");
       this.#repeat(this.#upstream.instance);
     } else if (how === "lost") {
       // A response that has begun may still complete.
-      if (this.isSite && this.#phase === "waiting") this.#fail(502, invalidResponse);
+      if (this.isSite && this.#phase === "waiting") this.#fail(failures.lostInstance);
     } else if (this.#isIdle || this.#phase === "answered") {
       this.#hasInstanceEnded = true;
       this.#detach();
@@ -384,33 +396,38 @@ export class ForwardedConnection {
         this.#site?.relay(undefined, this.#toClient);
         this.#phase = "answered";
         this.#detach();
-      } else this.#fail(502, invalidResponse);
+      } else if (typeof how === "object") this.#fail(failures.brokenConnection(how));
+      else this.#fail(this.#response ? failures.cutResponse : failures.noResponse);
     } else if (how === "end") {
       this.#hasInstanceEnded = true;
       this.#becomeTunnel();
-    } else if (how === "error" && !this.#response) this.destroy();
+    } else if (how !== "close" && !this.#response) this.destroy();
     else this.#end();
     this.#advance();
   }
 
   /** Handles a broken exchange. On a plain address, that is left to the client and the instance. */
-  #fail(status: number, text: string): void {
-    if (!this.isSite) this.#becomeTunnel();
-    else if (this.#response) this.#end();
-    else if (this.#site?.probe) {
+  #fail(failure: Failure): void {
+    if (!this.isSite) return this.#becomeTunnel();
+    if (this.#site?.probe) {
       this.#site.probeNext();
-      this.#repeat();
-    } else this.#answer(refusal(status, text));
+      return this.#repeat();
+    }
+    this.#trace?.fail(failure);
+    if (!this.#response) this.#toClient.push(answerBytes(refusal(failure), this.#request, false));
+    this.#end();
   }
 
   #answer(answer: Answer): void {
-    this.#keepsClient &&= !("isRefusal" in answer) && !this.#endsWhenIdle && this.#isRequestSent;
+    this.#trace?.answer(answer);
+    this.#keepsClient &&= !this.#endsWhenIdle && this.#isRequestSent;
     this.#toClient.push(answerBytes(answer, this.#request, this.#keepsClient));
     if (this.#keepsClient) this.#phase = "answered";
     else this.#end();
   }
 
   #becomeTunnel(): void {
+    this.#trace?.end();
     this.#phase = "tunnel";
     this.#repeatable = undefined;
     this.#requests.expectBody(Infinity);
@@ -422,49 +439,42 @@ export class ForwardedConnection {
    * data is discarded until it closes too, because a reset could destroy an unread response.
    */
   #end(): void {
+    this.#trace?.abandon(this.#phase === "waiting" && this.#requests.isBetween);
     this.#phase = "ending";
     this.#unread = noBytes;
     this.#detach();
   }
 
-  #currentWait(): keyof typeof timeoutsMs {
+  #currentWait(): Wait {
     const phase = this.#phase;
     if (!this.#toClient.isEmpty && (this.#toClient.mayGrow || !this.#upstream)) return "reader";
     if (phase === "ending" || phase === "answered") return "close";
-    if (phase === "holding") return this.#pool?.style === "serial" ? "rest" : "pause";
+    if (phase === "holding") return this.#site?.hold ?? "rest";
     if (this.#site?.probe) return "probe";
     // A response of unknown length may be an endless stream, which needs backpressure.
     const hasLength = phase === "responding" && typeof this.#response?.length === "number";
     if (hasLength && this.#toClient.isFull) return "slowReader";
+    const needsClient = !this.#requests.isBetween && this.#toInstance.isEmpty;
+    if (phase === "waiting" && this.#upstream && !needsClient) return "response";
     if (this.#upstream || this.#dialling) return "instance";
     if (!this.#requests.isBetween) return "rest";
     return this.#hasInstanceEnded && !this.isSite ? "reuse" : "request";
   }
 
-  /** Polling keeps timers off the path of a request. Tunnels are numerous and need no precision. */
   #watchTimeouts(): void {
+    // Tunnels are numerous and need no precision.
     const stepMs = this.#phase === "tunnel" ? 30_000 : 500;
     this.#timer = this.#dependencies.clock.setTimer(stepMs, () => {
       this.#watchTimeouts();
       const wait = this.#currentWait();
-      this.#quietMs += stepMs;
-      if (this.#quietMs <= timeoutsMs[wait]) return;
-      this.#quietMs = 0;
+      if (!this.#waits.tick(stepMs, wait, this.#site?.settings.responseTimeoutMs)) return;
+      if (wait === "reader" && this.#trace) this.#trace.cause ??= causes.slowReader;
       if (wait === "reader" || wait === "close") this.destroy();
-      else if (wait === "pause") this.#phase = "waiting";
+      else if (wait === "upload" || wait === "stream") this.#phase = "waiting";
       else if (wait === "slowReader") this.#toClient.mayGrow = true;
       else if (wait === "request" || !this.isSite) this.#end();
-      else this.#fail(408, "The request did not arrive in time.");
+      else this.#fail(wait === "response" ? failures.slowResponse : failures.slowRequest);
       this.#advance();
     });
   }
-}
-
-/**
- * Whether a request waits for its body before it goes to an instance. A chunked body may be a
- * stream, and a plain address is meant to be transparent. Both give way only for a server that
- * handles one request at a time.
- */
-function mustHold(length: number | "chunked", isSerial: boolean, isSite: boolean): boolean {
-  return length === "chunked" ? isSerial : length <= maxSpooledBytes && (isSerial || isSite);
 }

@@ -7,6 +7,7 @@ import { createInterface } from "node:readline";
 import type { Duplex } from "node:stream";
 import { parseJsonObject } from "../../../base/encoding/try-parse-json.ts";
 import type { ListenerRecord } from "../../shared/model/endpoint-records.ts";
+import type { RequestReport } from "../../shared/model/request-reports.ts";
 import type { Route } from "./address-table.ts";
 
 export interface ForwarderOptions {
@@ -40,7 +41,7 @@ export interface ForwarderMessage {
   readonly program?: ForwarderProgram;
   /** From a successor, once it has taken over. */
   readonly isServing?: boolean;
-  /** From the agent. The forwarder responds with an empty message. */
+  /** From the agent. The forwarder responds with its `requests` and an empty message. */
   readonly isPing?: boolean;
   /** From the agent. */
   readonly mustExit?: boolean;
@@ -48,6 +49,8 @@ export interface ForwarderMessage {
   readonly pid?: number;
   /** From the forwarder. */
   readonly listener?: { readonly worker: string; readonly report?: ListenerRecord | undefined };
+  /** From the forwarder. */
+  readonly requests?: RequestReport;
   /** From the forwarder, for the agent's log. */
   readonly line?: { readonly level: "info" | "warn"; readonly msg: string };
 }

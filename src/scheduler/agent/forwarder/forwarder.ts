@@ -19,6 +19,7 @@ import { type Connection, inheritedSocket } from "../../../io/net/network.ts";
 import { dropRoot } from "../../../io/process/drop-root.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import type { ListenerRecord } from "../../shared/model/endpoint-records.ts";
+import type { RequestReport } from "../../shared/model/request-reports.ts";
 import { deadlineFileName } from "../lease/deadline.ts";
 import { AddressTable, type Route } from "./address-table.ts";
 import {
@@ -70,6 +71,7 @@ export class Forwarder {
       clock,
       log: this.#log,
       onReport: (worker, report) => this.#report(this.#reports, worker, report),
+      onRequests: (requests) => this.#sendRequests(requests),
       siteSocket: options.siteSocket,
     });
   }
@@ -93,6 +95,7 @@ export class Forwarder {
     for (const link of [this.#predecessor, this.#successor]) link?.close();
     this.#network.closeListeners();
     await this.#table.close();
+    this.#table.reportRequests();
   }
 
   /** Makes `run` finish the requests in flight and resolve. */
@@ -103,6 +106,7 @@ export class Forwarder {
 
   async #isNeeded(): Promise<boolean> {
     if (this.#retiredAtMs !== undefined) {
+      this.#table.reportRequests();
       const isBusy = this.#table.shedConnections() > 0 || this.#predecessor !== undefined;
       return isBusy || clock.now() < this.#retiredAtMs + settleMs;
     }
@@ -117,7 +121,11 @@ export class Forwarder {
     const link = forwarderLink(connection.handOver(Buffer.alloc(0)), (message) => {
       const { agent = own.agent, machine = own.machine, routes, program } = message;
       if (this.#retiredAtMs !== undefined) return link.close();
-      if (message.isPing) return link.send({});
+      if (message.isPing) {
+        // Reports wait for a ping, so that they do not pile up in the link of a hung agent.
+        this.#table.reportRequests();
+        return link.send({});
+      }
       this.#mustExit ||= message.mustExit || agent !== own.agent || machine !== own.machine;
       this.#wakeup.set();
       if (this.#mustExit || !routes) return;
@@ -153,10 +161,17 @@ export class Forwarder {
     (this.#successor ?? this.#agent)?.send({ listener: { worker, report } });
   }
 
+  /** A retired forwarder reaches the agent through its successor. */
+  #sendRequests(requests: RequestReport): void {
+    (this.#retiredAtMs === undefined ? this.#agent : this.#successor)?.send({ requests });
+  }
+
   /** Resolves when the predecessor has sent its routes, or has exited. */
   async #followPredecessor(): Promise<void> {
     const reports = this.#predecessorReports;
-    this.#predecessor = forwarderLink(inheritedSocket(predecessorFd), ({ routes, listener }) => {
+    this.#predecessor = forwarderLink(inheritedSocket(predecessorFd), (message) => {
+      const { routes, listener, requests } = message;
+      if (requests) this.#sendRequests(requests);
       if (listener) this.#report(reports, listener.worker, listener.report);
       if (routes && !this.#agent) this.#update(routes);
       first.resolve();

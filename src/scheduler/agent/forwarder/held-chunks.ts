@@ -1,8 +1,7 @@
-// Collects a chunked request for a server that handles one request at a time, and sends it with a
-// Content-Length. WSGI and CGI programs, such as Django, read no body without that header.
+// Collects a chunked request, and sends it with a Content-Length. WSGI and CGI programs, such as
+// Django, read no body without that header.
 //
-// A body that is too large to hold stays chunked. Trailers are dropped in both cases, because such
-// programs cannot read them.
+// A body that is released before its end stays chunked. Trailers are dropped in both cases.
 
 import type { SiteRequest } from "./site-request.ts";
 import type { Spool } from "./spool.ts";
@@ -33,7 +32,7 @@ export class HeldChunks {
   release(isComplete: boolean): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
-    const head = this.#site.requestHead(false, isComplete ? this.#heldBytes : "chunked");
+    const head = this.#site.requestHead(isComplete ? this.#heldBytes : "chunked");
     const isChunk = !isComplete && this.#heldBytes > 0;
     this.#toInstance.prepend(isChunk ? head + sizeLine(this.#heldBytes) : head);
     if (isChunk) this.#toInstance.push("\r\n");

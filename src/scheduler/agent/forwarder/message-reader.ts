@@ -5,6 +5,9 @@
 // (RFC 9112, section 11.2). The reader therefore rejects every form that parsers are known to read
 // differently: a bare CR or LF, whitespace before a colon, a folded line, more than one header that
 // states the length, and any transfer coding other than exactly "chunked".
+//
+// A lenient reader also accepts the irregular heads that Caddy accepts from an app. It repairs them
+// and marks the connection for closing, so that a misjudged end cannot affect another exchange.
 
 export interface Field {
   /** In lower case. */
@@ -37,7 +40,7 @@ export type Part = Head | Buffer | string | 400 | 431;
 export const safeMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
 /** Longest head, chunk header or trailer section. */
 const maxHeadBytes = 65_536;
-const requestLine = /^([A-Z_-]+) ([!-~\x80-\xff]+) HTTP\/1\.([01])\r\n$/;
+const requestLine = /^([\w-]+) ([!-~\x80-\xff]+) HTTP\/1\.([01])\r\n$/;
 const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [\t -~\x80-\xff]*)?\r\n$/;
 const fieldLine = /^[\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*\r\n$/;
 const chunkLine = /^(0{0,8}[\da-fA-F]{1,12})(?:;[\t -~\x80-\xff]*)?\r\n$/;
@@ -47,7 +50,11 @@ const codingLine = /^transfer-encoding:[ \t]*chunked[ \t]*\r\n$/i;
 export class MessageReader {
   /** The offset in the chunk at which the last `read` stopped. */
   offset = 0;
+  /** What is wrong with an invalid message. It never quotes a header's value, which may be secret. */
+  problem = "";
   readonly #kind: "request" | "response";
+  readonly #isLenient: boolean;
+  #isRepaired = false;
   /** What the next line is, after `#dataBytes` bytes of a body. */
   #expected: "head" | "chunk-size" | "chunk-end" | "trailer" = "head";
   #dataBytes = 0;
@@ -55,8 +62,14 @@ export class MessageReader {
   #line = "";
   #head: Head | undefined;
 
-  constructor(kind: "request" | "response") {
+  constructor(kind: "request" | "response", { isLenient = false } = {}) {
     this.#kind = kind;
+    this.#isLenient = isLenient;
+  }
+
+  /** The valid beginning of a head that is incomplete or invalid. */
+  get partialHead(): Head | undefined {
+    return this.#head;
   }
 
   /** Whether the last message is complete and the next one has not begun. */
@@ -81,11 +94,15 @@ export class MessageReader {
       const end = chunk.indexOf(10, at) + 1;
       this.offset = end || chunk.length;
       this.#sectionBytes += this.offset - at;
-      if (this.#sectionBytes > maxHeadBytes) return 431;
+      if (this.#sectionBytes > maxHeadBytes) {
+        this.problem = `its headers exceed ${maxHeadBytes / 1_024} KiB`;
+        return 431;
+      }
       const line = this.#line + chunk.toString("latin1", at, this.offset);
       this.#line = end === 0 ? line : "";
       const part = end === 0 ? undefined : this.#readLine(line);
       if (part === undefined) continue;
+      if (part === 400) this.problem = this.#describeInvalid(line);
       if (this.#expected !== "trailer") this.#sectionBytes = 0;
       return part;
     }
@@ -95,13 +112,8 @@ export class MessageReader {
   #readLine(line: string): Part | undefined {
     const isEmpty = line === "\r\n";
     switch (this.#expected) {
-      case "head": {
-        const head = this.#head;
-        if (!isEmpty) return head ? addField(head, line) : this.#beginHead(line);
-        // Empty lines before a message are ignored (RFC 9112, section 2.2).
-        this.#head = undefined;
-        return head;
-      }
+      case "head":
+        return this.#readHeadLine(line);
       case "chunk-size": {
         const digits = chunkLine.exec(line)?.[1];
         if (digits === undefined) return 400;
@@ -116,6 +128,31 @@ export class MessageReader {
         if (isEmpty) this.#expected = "head";
         return isEmpty || fieldLine.test(line) ? line : 400;
     }
+  }
+
+  #readHeadLine(line: string): Part | undefined {
+    const head = this.#head;
+    if (line !== "\r\n") {
+      const error = head ? addField(head, line) : this.#beginHead(line);
+      return error && this.#isLenient ? this.#repair(line) : error;
+    }
+    // Empty lines before a message are ignored (RFC 9112, section 2.2).
+    this.#head = undefined;
+    if (head && this.#isRepaired) head.options = new Set(head.options).add("close");
+    return head;
+  }
+
+  #repair(line: string): Part | undefined {
+    this.#isRepaired = true;
+    if (!line.endsWith("\r\n")) return this.#readHeadLine(`${line.slice(0, -1)}\r\n`);
+    return this.#head && repairField(this.#head, line) ? undefined : 400;
+  }
+
+  #describeInvalid(line: string): string {
+    if (this.#expected !== "head") return "its chunked encoding is invalid";
+    if (!this.#head) return "its first line is invalid";
+    const name = /^[\w-]{1,64}(?= *:)/.exec(line)?.[0];
+    return name ? `its ${name} header is invalid` : "a header's name is invalid";
   }
 
   #beginHead(startLine: string): 400 | undefined {
@@ -150,6 +187,25 @@ function addField(head: Head, line: string): 400 | undefined {
     head.length = length;
   }
   return undefined;
+}
+
+/** Handles a line that `addField` has rejected. Returns false if its meaning is unclear. */
+function repairField(head: Head, line: string): boolean {
+  const last = head.fields.at(-1);
+  if (/^[ \t]/.test(line)) {
+    if (!last || !fieldLine.test(`folded:${line}`)) return false;
+    head.fields.splice(-1, 1, { ...last, line: `${last.line.slice(0, -2)} ${line.slice(1)}` });
+    return last.name !== "content-length" && last.name !== "transfer-encoding";
+  }
+  // Chunked encoding overrides a length (RFC 9112, section 6.3).
+  if (head.isHttp11 && codingLine.test(line) && head.length !== "chunked") {
+    head.length = "chunked";
+    return true;
+  }
+  const length = lengthLine.exec(line)?.[1];
+  if (length !== undefined) return head.length === "chunked" || head.length === Number(length);
+  // A header with a space in its name is dropped.
+  return /^[\w-]+ [\w -]*:/.test(line);
 }
 
 /** Returns the values of a header joined with commas, or "" if there are none. */

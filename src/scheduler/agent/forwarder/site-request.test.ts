@@ -33,7 +33,7 @@ describe.each(siteWays)("through a %s", (way) => {
       ...(way === "domain" ? [] : ["X-Forwarded-For", "X-Forwarded-Proto"]),
     ];
     const headers = Object.fromEntries(names.map((name) => [name, "forged"]));
-    const sent = door.begin({ method: "POST", headers });
+    const sent = door.begin({ method: "POST", headers: { ...headers, trailer: "Sum" } });
     sent.write("x");
     sent.addTrailers({ ...headers, "X-Forwarded-For": "forged", Host: "forged" });
     const seen = await text((await once(sent.end(), "response"))[0]);
@@ -98,6 +98,67 @@ describe.each(siteWays)("through a %s", (way) => {
     expect(await cookie("https")).toMatch(way === "domain" ? /Lax; Secure$/ : /Lax$/);
   });
 
+  test("a site with one instance sets no cookie, and keeps its visitors during an update", async () => {
+    const door = await open();
+    const cookie = async () => (await door.start()).resume().headers["set-cookie"];
+    await door.add("old", undefined, 2);
+    door.set("starting", undefined);
+    expect(await cookie()).toBeUndefined();
+    await door.add("new", undefined, 3);
+    expect([await cookie(), await door.ask()]).toEqual([undefined, "old"]);
+    await door.add("second", undefined, 3);
+    expect(await cookie()).toHaveLength(1);
+  });
+
+  test.each([
+    ["/orders/7", ["old"]],
+    ["/users/a.b?file=x.js", ["old"]],
+    ["/none.js?v=1", ["old", "new"]],
+  ])("during an update, a missing %s reaches %j", async (path, expected) => {
+    const door = await open();
+    const seen: string[] = [];
+    const missing =
+      (name: string): RequestListener =>
+      (sent, reply) => {
+        if (sent.url === path) seen.push(name);
+        reply.writeHead(404).end();
+      };
+    await door.add("old", missing("old"));
+    await door.ask();
+    await door.add("new", missing("new"), 2);
+    expect([(await door.start({ path })).statusCode, seen]).toEqual([404, expected]);
+  });
+
+  test.each([
+    "HTTP/1.1 200 OK\nA: b c\nContent-Length: 2\n\nok",
+    "HTTP/1.1 200 OK\r\nA: b\r\n\tc\r\nContent-Length: 2\r\n\r\nok",
+    "HTTP/1.1 200 OK\r\nA: b c\r\nContent-Length: 2\r\nContent-Length: 2\r\n\r\nok",
+    "HTTP/1.1 200 OK\r\nA: b c\r\nPowered By: x\r\nContent-Length: 2\r\n\r\nok",
+    "HTTP/1.1 200 OK\r\nA: b c\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
+    "HTTP/1.1 200 OK\r\nA: b c\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n2\r\nok\r\n0\r\n\r\n",
+  ])(
+    "repairs a response that Caddy accepts, and does not reuse its connection: %j",
+    async (bytes) => {
+      const door = await open();
+      const sockets = new Set<Socket>();
+      await door.add("a", ({ socket }) => sockets.add(socket) && socket.write(bytes));
+      const reply = await door.start();
+      expect([reply.headers.a, await text(reply)]).toEqual(["b c", "ok"]);
+      expect([await door.ask(), sockets.size]).toEqual(["ok", 2]);
+    },
+  );
+
+  test("passes on an upgrade to any protocol that does not carry further requests", async () => {
+    const door = await open();
+    const { server } = await door.add("a");
+    server.on("upgrade", (_, socket) => socket.end("HTTP/1.1 101 OK\r\n\r\nhello"));
+    const offer = (name: string) =>
+      door.raw(head("POST /", "Connection: Upgrade", `Upgrade: ${name}`));
+    expect(await text(offer("DERP"))).toMatch(/ 101 .*Upgrade: DERP\r\n\r\nhello$/s);
+    for (const name of ["H2C", "HTTP/2.0", "websocket, h2c"])
+      expect(await readUntil(offer(name), /\r\n\r\n/)).toContain(" 200 ");
+  });
+
   test("without sticky sessions, requests rotate", async () => {
     const door = await open({ sticky: false });
     await door.add("a");
@@ -120,7 +181,7 @@ describe.each(siteWays)("through a %s", (way) => {
       await door.ask();
       await door.add("new", version("new"), 2);
       expect(await door.ask({ path: "/new.js" })).toBe("new");
-      expect(await door.ask({ path: "/none.js" })).toBe("page of old");
+      expect(await door.ask({ path: "/none.js" })).toBe("page of new");
       expect(await door.ask({ path: "/new.js", method: "POST" })).toBe("page of old");
       old.set("draining");
       expect(await door.ask({ path: "/old.js" })).toBe("old");
@@ -137,7 +198,7 @@ describe.each(siteWays)("through a %s", (way) => {
     const hanging = await door.add("hangs", () => {}, 2);
     await door.add("crashes", ({ socket }) => socket.destroy(), 3);
     (await door.add("refuses", undefined, 4)).server.close();
-    const reply = door.ask();
+    const reply = door.ask({ path: "/none.js" });
     await once(hanging.server, "request");
     door.clock.advance(5_500);
     expect(await reply).toBe("none");
@@ -182,7 +243,8 @@ describe.each(siteWays)("through a %s", (way) => {
 
   test.each([
     "HTTP/1.1 007 X\r\n\r\n",
-    "HTTP/1.1 200 OK\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+    "HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab",
+    "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n 2\r\n\r\nab",
     "HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n",
     "HTTP/1.1 200 OK\r\nContent-",
   ])("replaces an invalid response: %j", async (response) => {

@@ -3,11 +3,16 @@
 // The headers that describe a connection or the framing are never copied. They are written anew
 // from what `MessageReader` understood, so the next hop cannot understand something else.
 
+import type { Site } from "../../shared/model/site.ts";
 import type { BackendPool, InstanceRef } from "./backend-pool.ts";
 import { type Head, headerOf, safeMethods, withHeader } from "./message-reader.ts";
+import { type Failure, failures } from "./request-failures.ts";
+import type { RequestRecorder } from "./request-recorder.ts";
+import type { RequestTrace } from "./request-trace.ts";
 import type { Answer, SiteRules, Visitor } from "./site-rules.ts";
-import type { Spool } from "./spool.ts";
+import { maxSpooledBytes, type Spool } from "./spool.ts";
 import type { Session, StickySessions } from "./sticky-sessions.ts";
+import type { Wait } from "./waits.ts";
 
 export interface ServedSite {
   readonly pool: BackendPool;
@@ -15,6 +20,13 @@ export interface ServedSite {
   readonly copies: BackendPool;
   readonly sessions: StickySessions | undefined;
   readonly rules: SiteRules | undefined;
+  readonly settings: Site;
+  readonly recorder: RequestRecorder | undefined;
+}
+
+export interface Routing {
+  readonly destination: SiteRequest | Answer | Failure;
+  readonly trace?: RequestTrace | undefined;
 }
 
 interface ResponseState {
@@ -30,7 +42,8 @@ const droppedFromRequests =
   /^(?:(?:host|connection|content.length|transfer.encoding|keep-alive|proxy(?:-connection)?|te|upgrade|expect|forwarded|(?:x.real|x.client|true.client).ip):|(?:x|portal).forwarded[\W_])/i;
 const droppedFromResponses =
   /^(?:(?:connection|content-length|transfer-encoding|keep-alive|upgrade|portal-(?:compress|early)):|portal-files)/i;
-const upgradeLines = "Connection: Upgrade\r\nUpgrade: websocket\r\n";
+const scriptPath = /^[^?]*\.(?:m?js|css|wasm)(?:\?|$)/;
+const assetPath = /^[^?]*\.(?:m?js|css|wasm|woff2?|[ot]tf|svg|png|jpe?g|gif|webp|avif)(?:\?|$)/i;
 const minCompressedBytes = 512;
 
 /**
@@ -41,14 +54,9 @@ export function routeRequest(
   request: Head,
   site: ServedSite | undefined,
   peerAddress?: string,
-): SiteRequest | Answer {
-  const { method, target, isHttp11, fields } = request;
-  const hosts = fields.filter(({ name }) => name === "host").length;
-  if (hosts > 1 || (hosts === 0 && isHttp11))
-    return refusal(400, "The request must name one host.");
-  if (target[0] !== "/" || method === "CONNECT")
-    return refusal(400, "The request target must be a path.");
-  if (!site) return refusal(503, "No site is running under this name.");
+): Routing {
+  const failure = checkRequest(request);
+  if (!site) return { destination: failure ?? failures.noSite };
   const isFromCaddy = peerAddress === undefined;
   const peer = {
     address: peerAddress ?? headerOf(request, "x-forwarded-for"),
@@ -57,27 +65,36 @@ export function routeRequest(
   const claim = (name: string) =>
     headerOf(request, `${isFromCaddy ? "portal" : "x"}-forwarded-${name}`);
   const visitor = site.rules?.visitor(peer, claim("for"), claim("proto")) ?? peer;
-  const answer = site.rules?.answer(headerOf(request, "host"), target, visitor.scheme);
+  const trace = site.recorder?.begin(request, visitor.address);
+  if (failure) return { destination: failure, trace };
+  const answer = site.rules?.answer(headerOf(request, "host"), request.target, visitor.scheme);
   const copy = answer?.headers["Portal-Files"];
   if (!copy || !site.rules?.remoteCopy)
-    return answer ?? new SiteRequest(request, site, visitor, isFromCaddy);
+    return { destination: answer ?? new SiteRequest(request, site, visitor, isFromCaddy), trace };
   const copies = { ...site, pool: site.copies, sessions: undefined };
-  return new SiteRequest(
-    withHeader(request, "host", `${copy}.invalid`),
-    copies,
-    visitor,
-    isFromCaddy,
-  );
+  const fetch = withHeader(request, "host", `${copy}.invalid`);
+  return { destination: new SiteRequest(fetch, copies, visitor, isFromCaddy), trace };
+}
+
+function checkRequest({ method, target, isHttp11, fields }: Head): Failure | undefined {
+  const hosts = fields.filter(({ name }) => name === "host").length;
+  if (hosts > 1 || (hosts === 0 && isHttp11)) return failures.invalidHost;
+  return target[0] !== "/" || method === "CONNECT" ? failures.invalidTarget : undefined;
 }
 
 export class SiteRequest {
   readonly pool: BackendPool;
+  readonly settings: Site;
   readonly session: Session | undefined;
-  /** Only WebSockets may leave HTTP/1.1. The requests in a tunnel such as h2c could forge headers. */
-  readonly isWebSocket: boolean;
+  /** The protocol to which the instance may switch, or "". */
+  readonly upgrade: string;
+  /** How the request waits for its body, or undefined if it goes to an instance at once. */
+  readonly hold: Wait | undefined;
+  readonly expectsContinue: boolean;
   /** The instance of another generation that is being asked for a missing file. */
   probe: InstanceRef | undefined;
   #laterProbes: InstanceRef[] | undefined;
+  #firstStatus = 0;
   readonly #request: Head;
   readonly #visitor: Visitor;
   readonly #isFromCaddy: boolean;
@@ -86,11 +103,13 @@ export class SiteRequest {
   #addsChunks = false;
 
   constructor(request: Head, site: ServedSite, visitor: Visitor, isFromCaddy: boolean) {
-    const { method, length, options } = request;
-    const isUpgrade = method === "GET" && !length && options?.has("upgrade") === true;
     this.pool = site.pool;
+    this.settings = site.settings;
     this.session = site.sessions?.sessionOf(visitor.address, headerOf(request, "cookie"));
-    this.isWebSocket = isUpgrade && /^websocket$/i.test(headerOf(request, "upgrade"));
+    this.upgrade = upgradeOf(request);
+    this.hold = holdOf(request, site.settings);
+    this.expectsContinue =
+      !!request.length && request.isHttp11 && /^100-continue$/i.test(headerOf(request, "expect"));
     this.#request = request;
     this.#visitor = visitor;
     this.#isFromCaddy = isFromCaddy;
@@ -98,7 +117,7 @@ export class SiteRequest {
   }
 
   /** Returns the head for the instance. */
-  requestHead(expectsContinue: boolean, length = this.#request.length): string {
+  requestHead(length = this.#request.length): string {
     const request = this.#request;
     const { method, target } = request;
     const { address, scheme } = this.#visitor;
@@ -108,8 +127,8 @@ export class SiteRequest {
     text += endToEndLines(request, droppedFromRequests);
     text += `X-Forwarded-For: ${address}\r\nX-Real-IP: ${address}\r\nX-Forwarded-Proto: ${scheme}\r\n`;
     if (host) text += `X-Forwarded-Host: ${host}\r\n`;
-    if (expectsContinue) text += "Expect: 100-continue\r\n";
-    if (this.isWebSocket) text += upgradeLines;
+    if (this.expectsContinue && !this.hold) text += "Expect: 100-continue\r\n";
+    if (this.upgrade) text += upgradeLines(this.upgrade);
     // Some servers refuse a POST without a length.
     return `${text}${lengthLine(length ?? (safeMethods.has(method) ? undefined : 0))}\r\n`;
   }
@@ -121,17 +140,20 @@ export class SiteRequest {
 
   /**
    * Whether the response is discarded and the request is sent again. During an update, a page from
-   * either version must find its scripts. A request for a missing file therefore goes to the other
-   * generations. If they lack it too, it is sent as usual once more.
+   * either version must find its assets. A request for a missing one therefore goes to the other
+   * generations, and the last one's response stands if it confirms the first. Otherwise that
+   * generation may be broken, and the request is sent as usual once more.
    */
   looksElsewhere(response: Head, instance: InstanceRef): boolean {
+    const { status } = response;
     const isMissing = this.#isMissing(response);
     if (this.probe) {
-      const isFound = !isMissing && (response.status < 300 || response.status === 304);
+      const isFound = !isMissing && (status < 300 || status === 304);
       this.probe = isFound ? undefined : this.#laterProbes?.shift();
-      return !isFound;
+      return !isFound && (this.probe !== undefined || status !== this.#firstStatus);
     }
     if (!isMissing || this.#laterProbes) return false;
+    this.#firstStatus = status;
     this.#laterProbes = this.pool.otherGenerations(instance);
     this.probeNext();
     return this.probe !== undefined;
@@ -143,8 +165,9 @@ export class SiteRequest {
 
   /** A single-page app answers a request for a missing script with its page instead of with 404. */
   #isMissing(response: Head): boolean {
-    if (response.status !== 200) return response.status === 404;
-    const isScript = /^[^?]*\.(?:m?js|css|wasm)(?:\?|$)/.test(this.#request.target);
+    const { target } = this.#request;
+    if (response.status !== 200) return response.status === 404 && assetPath.test(target);
+    const isScript = scriptPath.test(target);
     return isScript && /^text\/html/i.test(headerOf(response, "content-type"));
   }
 
@@ -158,7 +181,7 @@ export class SiteRequest {
     const { keepsOpen, isEarly, rest } = state;
     const { isHttp11 } = this.#request;
     let text = relayedLines(response);
-    if (response.status === 101) return `${text}${upgradeLines}\r\n`;
+    if (response.status === 101) return `${text}${upgradeLines(this.upgrade)}\r\n`;
     if (!headerOf(response, "date")) text += `Date: ${new Date().toUTCString()}\r\n`;
     // A cookie would keep shared caches from storing the response.
     if (this.#cookie && !/public|s-maxage|max-age=[1-9]/i.test(headerOf(response, "cache-control")))
@@ -186,10 +209,35 @@ export function isDroppedTrailer(part: Buffer | string): boolean {
   return typeof part === "string" && droppedFromRequests.test(part);
 }
 
-/** Returns an error of the forwarder's own, which also closes the connection. */
-export function refusal(status: number, text: string): Answer & { readonly isRefusal: true } {
+/**
+ * A held body keeps a slow client from occupying the app, and lets a chunked one arrive with its
+ * length. No header says whether a chunked body is an upload or a stream that needs responses in
+ * between. Unless the site's setting decides, it is therefore held only for a short time.
+ */
+function holdOf(request: Head, { streamRequests }: Site): Wait | undefined {
+  const { length } = request;
+  if (!length || streamRequests) return undefined;
+  if (length !== "chunked" && length > maxSpooledBytes) return undefined;
+  if (streamRequests === false) return "rest";
+  if (length !== "chunked") return "upload";
+  // A body with a length cannot have trailers.
+  return headerOf(request, "trailer") ? undefined : "stream";
+}
+
+/** A tunnel must not carry further requests, as h2c does, because those could forge headers. */
+function upgradeOf(request: Head): string {
+  if (request.length || !request.options?.has("upgrade")) return "";
+  const protocol = headerOf(request, "upgrade");
+  return /^(?!h2|http|spdy|tls)[\w./-]+$/i.test(protocol) ? protocol : "";
+}
+
+function upgradeLines(protocol: string): string {
+  return `Connection: Upgrade\r\nUpgrade: ${protocol}\r\n`;
+}
+
+export function refusal({ status, text }: Failure): Answer {
   const headers = { "Content-Type": "text/plain", "Cache-Control": "no-store" };
-  return { status, headers, body: `${text}\n`, isRefusal: true };
+  return { status, headers, body: `${text}\n` };
 }
 
 export function answerBytes(answer: Answer, request: Head | undefined, keepsOpen: boolean): Buffer {

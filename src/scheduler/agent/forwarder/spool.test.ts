@@ -18,8 +18,13 @@ import { Spool, SpoolSpace } from "./spool.ts";
 const large = Buffer.alloc(24 << 20, "0123456");
 
 /** A serial instance closes each connection, as a server does that handles one request at a time. */
-async function open(way: (typeof allWays)[number], isSerial: boolean, listener: RequestListener) {
-  const door = await Forwarding.open(way);
+async function open(
+  way: (typeof allWays)[number],
+  isSerial: boolean,
+  listener: RequestListener,
+  site = {},
+) {
+  const door = await Forwarding.open(way, site);
   const instance = await door.add("a", (sent, reply) => {
     if (isSerial) reply.setHeader("Connection", "close");
     if (sent.url === "/ping") reply.end();
@@ -35,13 +40,20 @@ async function open(way: (typeof allWays)[number], isSerial: boolean, listener: 
 
 const echo: RequestListener = (sent, reply) => sent.pipe(reply);
 
-describe.each(allWays)("through a %s", (way) => {
+const framing: RequestListener = async (sent, reply) =>
+  reply.end(`${sent.headers["content-length"] ?? "chunked"} ${await text(sent)};`);
+const chunkedPost = head("POST /", "Transfer-Encoding: chunked");
+
+describe.each(siteWays)("a request's body through a %s", (way) => {
   test.each([
     ["Content-Length: 4", "ab", "cd"],
     ["Transfer-Encoding: chunked", "2\r\nab\r\n", "2\r\ncd\r\n0\r\n\r\n"],
-  ])("a serial instance gets no connection before the body is complete: %s", async (...parts) => {
-    const { door, ping, connections } = await open(way, true, async (sent, reply) =>
-      reply.end(await text(sent)),
+  ])("with streamRequests: false, the instance waits for all of it: %s", async (...parts) => {
+    const { door, ping, connections } = await open(
+      way,
+      true,
+      async (sent, reply) => reply.end(await text(sent)),
+      { streamRequests: false },
     );
     const [field, first, last] = parts;
     door.raw("");
@@ -54,12 +66,51 @@ describe.each(allWays)("through a %s", (way) => {
     await readUntil(client, /abcd$/);
   });
 
-  test("a held request that stalls is closed without reaching the instance", async () => {
-    const { door, connections } = await open(way, true, echo);
+  test("with streamRequests: false, a stalled one never reaches the instance", async () => {
+    const { door, connections } = await open(way, true, echo, { streamRequests: false });
     await door.passUntil(text(door.raw(`${head("POST /", "Content-Length: 4")}ab`)));
     expect(connections()).toBe(1);
   });
 
+  test("a chunked one arrives with its length, whatever the instance has answered before", async () => {
+    const door = await Forwarding.open(way);
+    await door.add("a", framing);
+    const post = () =>
+      door.ask({ method: "POST", headers: { "transfer-encoding": "chunked" } }, "abc");
+    expect([await post(), await post()]).toEqual(["3 abc;", "3 abc;"]);
+  });
+
+  test.each([
+    [10, "10"],
+    [16, "chunked"],
+  ])("after %i chunks, two seconds apart, it arrives with the length %s", async (count, length) => {
+    const { door, ping } = await open(way, false, framing);
+    const client = door.raw(chunkedPost);
+    for (let at = 0; at < count; at++) {
+      client.write("1\r\nx\r\n");
+      await ping();
+      door.clock.advance(2_000);
+    }
+    client.write("0\r\n\r\n");
+    expect(await readUntil(client, /;$/)).toContain(`\n${length} ${"x".repeat(count)};`);
+  });
+
+  test.each([
+    [3_000, `${chunkedPost}3\r\none\r\n`],
+    [60_000, `${head("POST /", "Content-Length: 9")}one`],
+  ])("after a pause of %i ms, it continues as a stream: %j", async (pauseMs, start) => {
+    const { door, ping, connections } = await open(way, true, echo);
+    const client = door.raw(start);
+    await ping();
+    door.clock.advance(pauseMs);
+    await ping();
+    expect(connections()).toBe(3);
+    door.clock.advance(500);
+    expect(await readUntil(client, /one\r\n/)).toContain(" 200 ");
+  });
+});
+
+describe.each(allWays)("through a %s", (way) => {
   test("a chunked body that exceeds the buffer streams on", async () => {
     const { door } = await open(way, true, async (sent, reply) => {
       const body = await buffer(sent);
@@ -71,7 +122,7 @@ describe.each(allWays)("through a %s", (way) => {
   });
 
   test("a stream flows in both directions at once", async () => {
-    const { door } = await open(way, false, echo);
+    const { door } = await open(way, false, echo, { streamRequests: true });
     const sent = door.begin({ method: "POST" });
     sent.write("one");
     const [reply] = await once(sent, "response");
@@ -85,8 +136,8 @@ describe.each(allWays)("through a %s", (way) => {
     expect((await buffer(await door.start({ method: "PUT" }, large))).equals(large)).toBe(true);
   });
 
-  test.each([true, false])("Expect gets exactly one 100 (serial: %s)", async (isSerial) => {
-    const { door } = await open(way, isSerial, echo);
+  test.each([true, false])("Expect gets exactly one 100 (streamed: %s)", async (streamRequests) => {
+    const { door } = await open(way, false, echo, { streamRequests });
     const client = door.raw(head("PUT /", "Content-Length: 2", "Expect: 100-continue"));
     expect(await readUntil(client, /\r\n\r\n/)).toBe("HTTP/1.1 100 Continue\r\n\r\n");
     client.write("ok");
@@ -94,7 +145,7 @@ describe.each(allWays)("through a %s", (way) => {
   });
 
   test("an instance can refuse a body before the client sends it", async () => {
-    const { door, instance } = await open(way, false, echo);
+    const { door, instance } = await open(way, false, echo, { streamRequests: true });
     instance.server.on("checkContinue", (_, reply) => reply.writeHead(413).end());
     const client = door.raw(head("PUT /", "Content-Length: 2", "Expect: 100-continue"));
     expect(await text(client)).toMatch(/^HTTP\/1.1 413 /);

@@ -18,7 +18,7 @@ import type { Connection, Network, NetworkListener } from "../../../io/net/netwo
 import { TunnelServer } from "../../../io/net/tunnel.ts";
 import type { EndpointRecord, ListenerRecord } from "../../shared/model/endpoint-records.ts";
 import { loopback } from "../../shared/model/ports.ts";
-import type { Site } from "../../shared/model/site.ts";
+import { issuerWorker, type Site } from "../../shared/model/site.ts";
 import {
   BackendPool,
   type BackendPoolDependencies,
@@ -27,6 +27,7 @@ import {
 } from "./backend-pool.ts";
 import { ForwardedConnection } from "./forwarded-connection.ts";
 import type { Head } from "./message-reader.ts";
+import { RequestRecorder } from "./request-recorder.ts";
 import { byPrecedence } from "./served-domains.ts";
 import { routeRequest, type ServedSite } from "./site-request.ts";
 import { type SiteRules, siteRules } from "./site-rules.ts";
@@ -62,6 +63,8 @@ const lingerMs = 1_000;
 export const closeTimeoutMs = 2_000;
 
 export class StableAddress {
+  /** Relayed certificate challenges belong to no app, and are not recorded. */
+  readonly recorder: RequestRecorder | undefined;
   readonly #options: StableAddressOptions;
   readonly #dependencies: StableAddressDependencies;
   readonly #pool: BackendPool;
@@ -75,7 +78,7 @@ export class StableAddress {
   /** The setting of the newest ready generation. */
   #site: Site | undefined;
   #rules: SiteRules | undefined;
-  #sessions: StickySessions | undefined;
+  readonly #sessions: StickySessions;
   #tunnels: TunnelServer | undefined;
   #revision = 0;
   #isClosed = false;
@@ -84,6 +87,9 @@ export class StableAddress {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#wakeup = new AutoResetEvent(dependencies.clock);
+    this.#sessions = new StickySessions(options.worker, dependencies.clock);
+    if (options.worker !== issuerWorker)
+      this.recorder = new RequestRecorder(options.worker, dependencies);
     const onDrained = dependencies.onChange;
     this.#pool = new BackendPool(options.worker, { ...dependencies, onDrained });
     this.#copies = new BackendPool(options.worker, { ...dependencies, onDrained });
@@ -101,7 +107,8 @@ export class StableAddress {
       .filter(([, { isTunnel }]) => !isTunnel)
       .map(([address, { error }]) => ({ address, error }));
     const { machine } = this.#options;
-    return { machine, addresses, revision: this.#revision, busy: this.#pool.busy };
+    const outage = this.recorder?.outage;
+    return { machine, addresses, revision: this.#revision, busy: this.#pool.busy, outage };
   }
 
   /** Applies the new record of an instance, or its deletion. */
@@ -112,11 +119,14 @@ export class StableAddress {
     const newest = this.#byGeneration().at(-1);
     if (newest) this.#site = newest.site;
     this.#rules = siteRules([...this.#endpoints.values()], this.#options.machine);
+    const generations = new Set([...this.#endpoints.values()].map((it) => it.generation));
+    this.#sessions.setsCookies = this.#endpoints.size > generations.size;
     if (record) {
       const { generation, state } = record;
       const lingers = this.#site && state === "draining";
       const target = state === "ready" ? this.#targetOf(record, "port") : undefined;
       this.#pool.set({ ...instance, generation }, target, lingers);
+      this.#pool.setFrozen(instance, record.isSuspect === true);
     } else this.#pool.delete(instance);
     this.#updateCopies(instance.id);
     this.#wakeup.set();
@@ -126,9 +136,15 @@ export class StableAddress {
 
   /** What a request needs to know about the worker as a site. */
   get site(): ServedSite {
-    this.#sessions ??= new StickySessions(this.#options.worker, this.#dependencies.clock);
     const sessions = this.#site?.sticky === false ? undefined : this.#sessions;
-    return { pool: this.#pool, copies: this.#copies, sessions, rules: this.#rules };
+    return {
+      pool: this.#pool,
+      copies: this.#copies,
+      sessions,
+      rules: this.#rules,
+      settings: this.#site ?? {},
+      recorder: this.recorder,
+    };
   }
 
   /** Ends the connections of a site after their next response. Returns how many of any kind are open. */

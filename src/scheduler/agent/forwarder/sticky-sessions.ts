@@ -1,6 +1,7 @@
 // Keeps each client of a site on one instance. Three rules apply, in this order:
 //
-// 1. A cookie names the instance. It survives a change of the client's address.
+// 1. A cookie names the instance. It survives a change of the client's address. A site with one
+//    instance sets none, because it has a choice only for the few seconds of an update.
 // 2. A table remembers the instance of each client address. It serves clients without cookies, such
 //    as socket.io outside a browser, and does not move them when an instance is added.
 // 3. Rendezvous hashing of the address decides, so that concurrent first requests, other agents and
@@ -22,6 +23,7 @@ const maxAddresses = 50_000;
 const maxIdleMs = 600_000;
 
 export class StickySessions {
+  setsCookies = false;
   readonly #cookieName: string;
   readonly #clock: Clock;
   /** Addresses move to `#earlier` together, and are forgotten unless they are seen again. */
@@ -48,6 +50,7 @@ export class StickySessions {
         const tag = this.#tagOf(instance);
         if (tag === named) return undefined;
         this.#remember(address, instance.id);
+        if (!this.setsCookies) return undefined;
         return `${this.#cookieName}=${tag.toString(36)}; Path=/; HttpOnly; SameSite=Lax`;
       },
     };

@@ -105,7 +105,7 @@ describe.each(allWays)("through a %s", (way) => {
   });
 
   test("an early response survives an instance that closes without reading the upload", async () => {
-    const door = await Forwarding.open(way);
+    const door = await Forwarding.open(way, { streamRequests: true });
     const refusal = "HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\nConnection: close\r\n\r\nno";
     await addRemote(
       door,

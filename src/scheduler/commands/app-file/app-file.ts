@@ -45,6 +45,8 @@ const siteShape = {
   fallback: later,
   compress: later,
   trustedProxies: list,
+  responseTimeoutMs: later,
+  streamRequests: later,
 };
 const fileSchema = z.strictObject({
   app: later,

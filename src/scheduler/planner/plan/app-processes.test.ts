@@ -47,6 +47,14 @@ test("static files need an agent with Caddy, and no agent of an earlier release"
   await expect(deploy).rejects.toThrow("0.3.0, which does not support these `site` settings");
 });
 
+test("a response timeout is refused while an agent of 0.4.0 is registered", async () => {
+  const world = new AppWorld();
+  world.agent("old", { version: "0.4.0", features: ["site", "partOf"] });
+  const api = { run, site: { domains: ["api.test"], responseTimeoutMs: 5_000 } };
+  const deploy = world.deploy(1, { processes: { api } });
+  await expect(deploy).rejects.toThrow("0.4.0, which does not support `responseTimeoutMs`");
+});
+
 describe("a deploy", () => {
   test("runs the release command, then updates the main worker, and then the processes", async () => {
     const world = await deployed({ releaseCommand: "migrate" });

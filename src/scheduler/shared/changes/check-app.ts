@@ -10,7 +10,7 @@ import {
   type WorkerRecord,
   workerRecordSchema,
 } from "../model/records.ts";
-import { hasRules } from "../model/site.ts";
+import { hasRequestSettings, hasRules, requestSettingsFeature } from "../model/site.ts";
 import { needsGeneration } from "../model/spec-changes.ts";
 import { variableFields } from "../model/spec-edits.ts";
 import { describeExcess, type WorkerSpec } from "../model/worker-spec.ts";
@@ -58,6 +58,10 @@ export async function checkProcesses(
   const refuse = (why: string, hint: string) =>
     new ControlError("conflict", `Cannot change "${spec.name}": ${why}`, { hint });
   if (hasRules(spec.site)) await requireNewAgents(store, spec.name, "these `site` settings");
+  if ([spec, ...processSpecs(spec)].some(({ site }) => hasRequestSettings(site))) {
+    const what = "`responseTimeoutMs` and `streamRequests`";
+    await requireNewAgents(store, spec.name, what, requestSettingsFeature);
+  }
   if (!isApp(spec)) {
     const names = Object.keys(before?.processes ?? {}).join(", ");
     if (names === "") return;
@@ -81,13 +85,18 @@ export async function checkProcesses(
 }
 
 /**
- * Throws a ControlError if an agent of version 0.3.0 or earlier is registered. Any agent can become
+ * Throws a ControlError if a registered agent lacks the feature. Any agent can become
  * the planner, which would ignore the worker, and every agent serves every site.
  */
-export async function requireNewAgents(store: Store, name: string, what: string): Promise<void> {
+export async function requireNewAgents(
+  store: Store,
+  name: string,
+  what: string,
+  feature = "partOf",
+): Promise<void> {
   const { entries } = await store.read([prefixes.agents]);
   const old = recordsUnder(entries, "", agentRecordSchema).find(
-    ({ features }) => !features?.includes("partOf"),
+    ({ features }) => !features?.includes(feature),
   );
   if (!old) return;
   const text = `Cannot change "${name}": agent ${old.name} runs Portal ${old.version}, which does not support ${what}`;

@@ -24,7 +24,7 @@ export const requestRecordSchema = z.object({
   host: text,
   /** The query is omitted, because it often contains tokens. */
   path: text,
-  /** It is 499 if the visitor left before the response began, as in nginx. */
+  /** It is 499 if the visitor left before the response began, as in nginx, and 0 for a static file. */
   status: count,
   /** The time from the request's head to the response's head. */
   latencyMs: z.number().min(0),

@@ -40,6 +40,13 @@ export const siteSchema = z.strictObject({
   fallback: urlPathSchema.optional(),
   /** The peers whose X-Forwarded-For and X-Forwarded-Proto headers are believed. */
   trustedProxies: z.array(proxySchema).max(1000).optional(),
+  /** A request gets 504 if the app has not begun its response in this time. By default, it waits. */
+  responseTimeoutMs: z.number().int().min(1_000).max(86_400_000).optional(),
+  /**
+   * With true, the app gets a request's body as it arrives, and with false only once it is complete.
+   * By default, it gets a complete body unless the client is too slow.
+   */
+  streamRequests: z.boolean().optional(),
 });
 
 /** The path of an ACME HTTP challenge. See front-door/shared-certificates.ts. */
@@ -61,6 +68,13 @@ export const idleRun = { command: ["sleep", "2147483647"] };
 /** Whether the site has a setting that agents up to 0.3.0, and their Caddy, would ignore. */
 export function hasRules(site: Site | undefined): boolean {
   return Boolean(site?.compress || site?.redirects || site?.static || site?.trustedProxies);
+}
+
+/** Agents that know `responseTimeoutMs` and `streamRequests` list this feature. */
+export const requestSettingsFeature = "site.requests";
+
+export function hasRequestSettings(site: Site | undefined): boolean {
+  return site?.responseTimeoutMs !== undefined || site?.streamRequests !== undefined;
 }
 
 export type Site = z.output<typeof siteSchema>;

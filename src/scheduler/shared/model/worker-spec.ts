@@ -8,7 +8,7 @@ import { artifactSchema } from "./artifact.ts";
 import { assetsSchema, discardSchema, isFileName, keepSchema } from "./kept-data.ts";
 import { nameSchema } from "./names.ts";
 import { exposeSchema, isProbeUrl, portsSchema, probeVariables, publishSchema } from "./ports.ts";
-import { siteSchema } from "./site.ts";
+import { hasRequestSettings, requestSettingsFeature, siteSchema } from "./site.ts";
 import { defaultUpdateOrder } from "./update-defaults.ts";
 
 /**
@@ -403,10 +403,12 @@ export const agentFeatures = [
   "buildCommand",
   "releaseCommand",
   "partOf",
+  requestSettingsFeature,
   httpProbeFeature,
   keptFilesFeature,
 ] as const satisfies readonly (
   | keyof WorkerSpec
+  | typeof requestSettingsFeature
   | typeof httpProbeFeature
   | typeof keptFilesFeature
 )[];
@@ -417,6 +419,7 @@ export function featuresOf(spec: WorkerSpec): string[] {
   const hasPlaceholder = probes.some((check) => check && probeVariables(check.probe).length > 0);
   const fields = agentFeatures.filter((field) => {
     if (field === "stdin") return spec.stdin === "open";
+    if (field === requestSettingsFeature) return hasRequestSettings(spec.site);
     if (field === keptFilesFeature) return spec.keep?.some(isFileName);
     if (field === httpProbeFeature) {
       return probes.some((check) => check && ("headers" in check.probe || "status" in check.probe));
