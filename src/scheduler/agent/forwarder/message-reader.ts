@@ -115,7 +115,7 @@ export class MessageReader {
       case "head":
         return this.#readHeadLine(line);
       case "chunk-size": {
-        const digits = chunkLine.exec(line)?.[1];
+        const digits = chunkLine.exec(this.#isLenient ? `${line.trimEnd()}\r\n` : line)?.[1];
         if (digits === undefined) return 400;
         this.#dataBytes = Number.parseInt(digits, 16);
         this.#expected = this.#dataBytes === 0 ? "trailer" : "chunk-end";

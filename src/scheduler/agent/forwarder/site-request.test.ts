@@ -135,7 +135,7 @@ describe.each(siteWays)("through a %s", (way) => {
     "HTTP/1.1 200 OK\r\nA: b c\r\nContent-Length: 2\r\nContent-Length: 2\r\n\r\nok",
     "HTTP/1.1 200 OK\r\nA: b c\r\nPowered By: x\r\nContent-Length: 2\r\n\r\nok",
     "HTTP/1.1 200 OK\r\nA: b c\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
-    "HTTP/1.1 200 OK\r\nA: b c\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n2\r\nok\r\n0\r\n\r\n",
+    "HTTP/1.1 200 OK\r\nA: b c\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n2 \r\nok\r\n0\r\n\r\n",
   ])(
     "repairs a response that Caddy accepts, and does not reuse its connection: %j",
     async (bytes) => {
