@@ -42,12 +42,22 @@ export const logRequestSchema = requestSchema.extend({
 });
 
 /**
+ * A request for a site's request log, under the same keys. The response consists of timed lines.
+ * Agents without `requestLogFeature` ignore the request, because it has no slot.
+ */
+export const siteLogRequestSchema = logRequestSchema
+  .omit({ slot: true, stderr: true, times: true })
+  .extend({ requests: z.enum(["all", "failed"]) });
+
+/**
  * A request for a worker's usage history on one machine, or for the whole machine's if `worker` is
  * omitted. See `usagePointsSchema`.
  */
 export const usageRequestSchema = requestSchema.extend({
   worker: nameSchema.optional(),
   span: z.enum(["hour", "day"]),
+  /** Requests the site's traffic instead (traffic-points.ts). It needs `requestLogFeature`. */
+  traffic: z.boolean().optional(),
 });
 
 /** A request to send a signal to instances. The response is a list of deliveries (signals.ts). */
@@ -66,9 +76,12 @@ export const eraseRequestSchema = requestSchema.extend({
 });
 
 export const eraseFeature = "erase";
+export const requestLogFeature = "request-log";
 
 export type AgentRequest = z.output<typeof requestSchema>;
 export type LogRequest = z.output<typeof logRequestSchema>;
+export type SiteLogRequest = z.output<typeof siteLogRequestSchema>;
+export type RequestLogKind = SiteLogRequest["requests"];
 export type UsageRequest = z.output<typeof usageRequestSchema>;
 export type SignalRequest = z.output<typeof signalRequestSchema>;
 export type EraseRequest = z.output<typeof eraseRequestSchema>;
