@@ -45,6 +45,7 @@ import { KeptDirectories } from "./kept-data/kept-directories.ts";
 import { realReleaseSystem } from "./kept-data/release-system.ts";
 import { localMemberFinder } from "./lease/local-member.ts";
 import { Releases } from "./releases/releases.ts";
+import { RequestLogs } from "./request-log/request-logs.ts";
 import { Consoles } from "./requests/consoles.ts";
 import { eraseApp } from "./requests/erase-app.ts";
 import type { ConsoleDependencies } from "./requests/run-console.ts";
@@ -91,6 +92,7 @@ export async function openAgent(
   const channels = join(dataFolder, "channels");
   await disk.makeFolder(channels);
   const lock = await lockDirectory(dataFolder);
+  const requestLogs = new RequestLogs(dataFolder, { store, clock, log, disk });
   try {
     const randomId = () => randomBytes(12).toString("hex");
     const bootId = await processes.bootId();
@@ -106,14 +108,14 @@ export async function openAgent(
     const common = { clock, disk, processes };
     const traffic = openTraffic(
       { ...options, bootId },
-      { store, clock, log, folder, sockets, processes, disk: reserve.disk },
+      { store, clock, log, folder, sockets, requestLogs, processes, disk: reserve.disk },
     );
     const orphans = new OrphanReaper(dataFolder, { ...common, log });
     await orphans.killLocalJobs();
     const guard = new GuardSupervisor(dataFolder, { ...common, reserve });
     await guard.announce();
     const shared = {
-      ...{ store, log, clock, disk, folder },
+      ...{ store, log, clock, disk, folder, requestLogs },
       releases: openReleases(options.name, folder, { store, clock, log, reserve }),
       appUsers: options.isolatesApps ? new AppUsers(dataFolder) : undefined,
       createInstance: createInstances(
@@ -156,6 +158,7 @@ export async function openAgent(
       settleRestores(options.name, dataFolder, agent, { store, clock, log });
     return agent;
   } catch (error) {
+    await requestLogs.close();
     await lock.release();
     throw error;
   }
@@ -233,13 +236,16 @@ async function findHost({ advertiseHost, endpoints }: OpenAgentOptions): Promise
   return advertiseHost ?? advertisedHost(endpoints, outboundAddress);
 }
 
+type OpenTrafficDependencies = StoreDependencies &
+  CompanionDependencies & {
+    readonly folder: AgentDirectory;
+    readonly sockets: SocketFolder;
+    readonly requestLogs: RequestLogs;
+  };
+
 function openTraffic(
   options: OpenAgentOptions & { readonly bootId: string },
-  {
-    folder,
-    sockets,
-    ...common
-  }: StoreDependencies & CompanionDependencies & { folder: AgentDirectory; sockets: SocketFolder },
+  { folder, sockets, requestLogs, ...common }: OpenTrafficDependencies,
 ): Traffic {
   // Containers share their host's boot id, and cloned machines share a host name.
   const place = { agent: options.name, machine: `${hostname()}/${options.bootId}` };
@@ -262,7 +268,11 @@ function openTraffic(
     dataFolder: folder.path,
   };
   const openForwarder = (onReport: OnReport) =>
-    new ForwarderSupervisor(forwarder, { ...system, onReport });
+    new ForwarderSupervisor(forwarder, {
+      ...system,
+      onReport,
+      onRequests: (report) => requestLogs.record(report),
+    });
   // On Windows, a forwarder that knows no tunnels may keep serving after an upgrade.
   const secret = siteSocket && folder.secret;
   return new Traffic(

@@ -15,6 +15,7 @@ import type { LogTails } from "../assignment/log-tails.ts";
 import type { AgentDirectory } from "../directory/agent-directory.ts";
 import { instancesFolderName } from "../directory/orphan-reaper.ts";
 import type { Releases } from "../releases/releases.ts";
+import type { RequestLogs } from "../request-log/request-logs.ts";
 
 export type EraseApp = (request: EraseRequest) => Promise<void>;
 
@@ -22,6 +23,7 @@ interface EraseDependencies extends StoreDependencies {
   readonly folder: AgentDirectory;
   readonly releases: Pick<Releases, "prune">;
   readonly appUsers: Pick<AppUsers, "forget"> | undefined;
+  readonly requestLogs: Pick<RequestLogs, "erase">;
   readonly tails: Pick<LogTails, "forget" | "flush">;
 }
 
@@ -31,7 +33,7 @@ const retryMs = 500;
 /** Rejects if the app has workers again, or if its files stay in use. It can be repeated. */
 export async function eraseApp(
   { app, deletesData }: EraseRequest,
-  { store, clock, folder, releases, appUsers, tails }: EraseDependencies,
+  { store, clock, folder, releases, appUsers, requestLogs, tails }: EraseDependencies,
 ): Promise<void> {
   const isOwn = (worker: string) => appOf(worker) === app;
   const ownFolders = async (kind: string) =>
@@ -52,6 +54,7 @@ export async function eraseApp(
     await delay(clock, retryMs);
   }
   await tails.flush();
+  await requestLogs.erase(isOwn);
 
   // The home may hold data, so it expires with the rescued files, which no app can reach.
   const user = appUserName(app);

@@ -1,5 +1,5 @@
 // Handles the requests that an agent receives through the store: reading or searching a log, reading
-// usage history, sending a signal, opening a console and erasing an app.
+// usage or traffic history, sending a signal, opening a console and erasing an app.
 
 import type { z } from "zod";
 import { errorText } from "../../../base/error-text.ts";
@@ -11,7 +11,10 @@ import {
   type LogRequest,
   logRequestSchema,
   type SignalRequest,
+  type SiteLogRequest,
   signalRequestSchema,
+  siteLogRequestSchema,
+  type UsageRequest,
   usageRequestSchema,
 } from "../../shared/model/agent-requests.ts";
 import { consoleRequestSchema } from "../../shared/model/console.ts";
@@ -24,6 +27,8 @@ import type { AgentDirectory } from "../directory/agent-directory.ts";
 import { errorFolderOf } from "../instance/logs/log-files.ts";
 import { LogReader } from "../instance/logs/log-reader.ts";
 import { LogTimes } from "../instance/logs/log-times.ts";
+import { readRequestLog } from "../request-log/read-request-log.ts";
+import type { RequestLogs } from "../request-log/request-logs.ts";
 import type { Consoles } from "./consoles.ts";
 import type { EraseApp } from "./erase-app.ts";
 import { type Chunk, RequestServer, type RequestServerOptions } from "./request-server.ts";
@@ -33,6 +38,7 @@ export interface ServeRequestsDependencies extends StoreDependencies {
   readonly disk: Disk;
   readonly folder: Pick<AgentDirectory, "instanceFolder">;
   readonly usage: Pick<UsageHistory, "read">;
+  readonly requestLogs?: Pick<RequestLogs, "folderOf" | "readTraffic"> | undefined;
   readonly consoles?: Pick<Consoles, "accept"> | undefined;
   readonly erase?: EraseApp | undefined;
   readonly assignments: {
@@ -53,11 +59,16 @@ export function serveRequests(
     respond: RequestServerOptions<Request>["respond"],
   ) => new RequestServer({ prefix, schema, respond }, dependencies);
   const servers: { close(): Promise<void> }[] = [
-    serve(keys.logRequest(agent, ""), logRequestSchema, (request, signal) =>
-      serveLog(request, signal, dependencies),
+    serve(
+      keys.logRequest(agent, ""),
+      logRequestSchema.or(siteLogRequestSchema),
+      (request, signal) =>
+        "slot" in request
+          ? serveLog(request, signal, dependencies)
+          : serveSiteLog(request, signal, dependencies),
     ),
     serve(keys.usageRequest(agent, ""), usageRequestSchema, async function* (request) {
-      yield* chunksOf(JSON.stringify(await dependencies.usage.read(request)));
+      yield* chunksOf(JSON.stringify(await readHistory(request, dependencies)));
     }),
     serve(keys.signalRequest(agent, ""), signalRequestSchema, (request) =>
       serveSignal(agent, request, dependencies),
@@ -102,6 +113,25 @@ async function* serveSignal(
     }
   });
   yield* chunksOf(JSON.stringify(await Promise.all(deliveries)));
+}
+
+async function readHistory(
+  request: UsageRequest,
+  { usage, requestLogs }: ServeRequestsDependencies,
+) {
+  const { traffic, worker = "", span } = request;
+  return traffic ? (requestLogs?.readTraffic(worker, span) ?? []) : usage.read(request);
+}
+
+async function* serveSiteLog(
+  request: SiteLogRequest,
+  signal: AbortSignal,
+  dependencies: ServeRequestsDependencies,
+): AsyncGenerator<Chunk, void> {
+  const folder = dependencies.requestLogs?.folderOf(request.worker);
+  if (folder === undefined) return;
+  for await (const batch of readRequestLog(folder, { ...request, signal }, dependencies))
+    yield* chunksOf(batch.lines.map(formatTimedLine).join(""), batch.position);
 }
 
 async function* serveLog(

@@ -10,6 +10,7 @@ import { systemNetwork as network } from "../../../io/net/network.ts";
 import { MemoryProcesses } from "../../../io/testing/memory-processes.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import type { EndpointRecord } from "../../shared/model/endpoint-records.ts";
+import { reportOf } from "../request-log/testing/reports.ts";
 import { ForwarderSupervisor } from "./forwarder-supervisor.ts";
 
 test.skipIf(process.platform === "win32")(
@@ -18,7 +19,11 @@ test.skipIf(process.platform === "win32")(
     const dataFolder = mkdtempSync(join(tmpdir(), "portal-forwarder-"));
     const socket = join(dataFolder, "socket");
     const report = { machine: "here", addresses: [], revision: 1, busy: [] };
+    const requests = reportOf("web", [{}]);
     const messages = [
+      { requests: reportOf("../web", [{}]) },
+      { requests: reportOf("web", [{ path: "/".repeat(1_000) }]) },
+      { requests },
       { line: { level: "missing", msg: "text" } },
       { listener: { worker: "other/name", report } },
       { listener: { worker: "web", report: "text" } },
@@ -32,6 +37,7 @@ test.skipIf(process.platform === "win32")(
       {
         ...{ disk, network, clock, log, processes: new MemoryProcesses({ clock, disk }) },
         ensureFolder: async () => {},
+        onRequests: (received) => reports.push(received),
         onReport: (...received) => reports.push(received),
       },
     );
@@ -42,6 +48,6 @@ test.skipIf(process.platform === "win32")(
     });
     const record = { site: {} } as EndpointRecord;
     supervisor.update([{ id: "web/0", agent: "one", worker: "web", record, modRevision: 1 }]);
-    await expect.poll(() => reports).toEqual([["web", report]]);
+    await expect.poll(() => reports).toEqual([requests, ["web", report]]);
   },
 );

@@ -3,7 +3,8 @@
 // has read the routes from the store.
 //
 // The forwarder parses visitors' traffic, so the agent does not trust it. Its messages are checked,
-// it can report only on workers that it serves, and the agent reads no file that it can write.
+// it can report only the listeners of workers that it serves, and the agent reads no file that it
+// can write.
 
 import { z } from "zod";
 import { AutoResetEvent } from "../../../base/async/wakeup.ts";
@@ -14,6 +15,8 @@ import { forwarderId } from "../../../io/process/drop-root.ts";
 import { programStamp } from "../../../io/process/program-stamp.ts";
 import { settlesWithin } from "../../../io/time/delay.ts";
 import { listenerRecordSchema } from "../../shared/model/endpoint-records.ts";
+import { nameSchema } from "../../shared/model/names.ts";
+import { requestReportSchema } from "../../shared/model/request-reports.ts";
 import { Companion, type CompanionDependencies } from "../companion/companion.ts";
 import type {
   Addresses,
@@ -43,6 +46,7 @@ const pingMs = 1_000;
 const messageSchema = z.object({
   pid: z.number().optional(),
   listener: z.object({ worker: z.string(), report: listenerRecordSchema.optional() }).optional(),
+  requests: requestReportSchema.extend({ worker: nameSchema }).optional(),
   line: z.object({ level: z.enum(["info", "warn"]), msg: z.string().max(4_096) }).optional(),
 });
 
@@ -176,12 +180,14 @@ export class ForwarderSupervisor implements Addresses {
     if (!connection) return undefined;
     let isAdopted = false;
     return forwarderLink(connection.handOver(Buffer.alloc(0)), (message) => {
-      const { pid, listener, line } = messageSchema.safeParse(message).data ?? {};
+      const { pid, listener, requests, line } = messageSchema.safeParse(message).data ?? {};
       this.#hasAnswered = true;
       if (pid && !isAdopted) this.#forwarder.adopt(pid, this.#user).catch(() => undefined);
       isAdopted ||= pid !== undefined;
       const { worker = "", report } = listener ?? {};
       if (listener) this.#report(worker, this.#serves(worker) ? report : undefined);
+      // A site's last failures are reported after its last route has gone, so no route is required.
+      if (requests) this.#dependencies.onRequests?.(requests);
       if (line) log[line.level](line.msg);
     });
   }
