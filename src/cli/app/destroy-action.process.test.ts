@@ -37,6 +37,7 @@ test("erases the app's logs, home and rescued files, and those of no other app",
     `rescued/${app}/${Date.now()}/stray.db`,
   ];
   const [own, others] = [files("past"), files("past2")];
+  own.push("requests/past/all/log");
   writeTree(dataFolder, Object.fromEntries([...own, ...others].map((name) => [name, "old"])));
   const tails = [keys.tail("past.mailer", "0", "lost"), keys.tail("past2", "0", "lost")];
   await store.commit(

@@ -38,6 +38,7 @@ import { agentRecord, type MachineOptions, startMachineReport } from "./lease/ma
 import { NameTakenError, type Registration, register } from "./lease/registration.ts";
 import { RejectionTracker } from "./lease/rejection-tracker.ts";
 import type { Releases } from "./releases/releases.ts";
+import type { RequestLogs } from "./request-log/request-logs.ts";
 import type { Consoles } from "./requests/consoles.ts";
 import type { EraseApp } from "./requests/erase-app.ts";
 import { serveRequests } from "./requests/serve-requests.ts";
@@ -74,6 +75,7 @@ export interface AgentDependencies extends StoreDependencies {
   /** Installs artifacts. It may be omitted if no order has one. */
   readonly releases?: Pick<Releases, "open" | "prune" | "close">;
   readonly traffic: Traffic;
+  readonly requestLogs?: RequestLogs;
   readonly openEraser?: (tails: LogTails) => EraseApp;
   readonly openConsoles?: (tails: LogTails) => Consoles;
   /** Kills processes that an earlier agent left running in this data directory. */
@@ -194,7 +196,9 @@ export class Agent {
       await Promise.all([
         this.#keyWatches.close(),
         this.#tails.close(),
-        this.#dependencies.traffic.close(this.leavesWorkers),
+        this.#dependencies.traffic
+          .close(this.leavesWorkers)
+          .finally(() => this.#dependencies.requestLogs?.close()),
         this.#usage.save(),
         this.#dependencies.planner?.stop(),
       ]);

@@ -8,6 +8,7 @@
 //     reserve                  space for these files on a full disk (see io/disk/disk-reserve.ts)
 //     tails-lease              the lease of the log tails in the store (see log-tails.ts)
 //     usage/                   CPU and memory usage of the last day (see usage-history.ts)
+//     requests/WORKER/         the request log of a site (see request-log/request-files.ts)
 //     releases/, staging/      the unpacked code of workers (see releases/release-files.ts)
 //     channels/                the Unix sockets on which workers talk to the agent
 

@@ -5,7 +5,7 @@ import { platform } from "../../../io/platform/platform.ts";
 import type { Machine } from "../../../io/runtime/machine-stats.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { repeat } from "../../../io/time/repeat.ts";
-import { eraseFeature } from "../../shared/model/agent-requests.ts";
+import { eraseFeature, requestLogFeature } from "../../shared/model/agent-requests.ts";
 import { sharedChunksFeature } from "../../shared/model/artifact.ts";
 import { consoleFeature } from "../../shared/model/console.ts";
 import { keys } from "../../shared/model/keys.ts";
@@ -43,6 +43,7 @@ export function agentRecord(
     features: [
       sharedChunksFeature,
       eraseFeature,
+      requestLogFeature,
       ...agentFeatures,
       ...(options.hasCaddy?.() ? ["caddy"] : []),
       ...(platform.hasSignals ? [consoleFeature] : []),
