@@ -3,6 +3,12 @@
 import { escapeLine } from "../../base/text/escape-controls.ts";
 import type { WorkerView } from "../../scheduler/commands/api/api.ts";
 import type { AppView, DomainView } from "../../scheduler/commands/api/app-api.ts";
+import type { TrafficSummary } from "../../scheduler/commands/api/monitoring-api.ts";
+import {
+  type AppStatus,
+  recentMinutes,
+  withTraffic,
+} from "../../scheduler/commands/monitoring/read-traffic.ts";
 import { backupProblems } from "../../scheduler/commands/view/agent-view.ts";
 import { appViews, readApp } from "../../scheduler/commands/view/app-view.ts";
 import { readSpaceProblems } from "../../scheduler/commands/view/space-problems.ts";
@@ -32,15 +38,19 @@ export async function status(run: CommandRun, words: string[], flags: StatusFlag
   await withAuthor(run, async ({ store }) => {
     const name = flags.all ? undefined : (named ?? store.app);
     if (name !== undefined) {
-      const view = await readApp(store, name, Date.now());
+      const found = await readApp(store, name, Date.now());
+      const [view = found] = await withTraffic(store, [found], Date.now());
       return run.isJson ? run.printJson(view) : run.cli.print(appText(view, run.screen));
     }
     const cluster = await readClusterState(store);
-    const apps = appViews(cluster, Date.now());
+    const apps = await withTraffic(store, appViews(cluster, Date.now()), Date.now());
     const workers = apps.flatMap(({ processes }) => processes);
     for (const text of await readSpaceProblems(store, cluster, workers)) run.cli.note(text);
     for (const text of backupProblems(cluster, Date.now())) run.cli.note(text);
     if (run.isJson) return run.printJson({ apps });
+    const missing = new Set(apps.flatMap(({ traffic }) => traffic?.missing ?? []));
+    if (missing.size > 0)
+      run.cli.note(`The requests through ${[...missing].join(", ")} are not counted.`);
     if (apps.length > 0) return run.cli.print(appTable(apps, run.screen));
     run.cli.note(
       "There are no apps. `portal init` and `portal deploy` create one, and `portal cluster status` shows the store.",
@@ -48,8 +58,9 @@ export async function status(run: CommandRun, words: string[], flags: StatusFlag
   });
 }
 
-function appTable(apps: readonly AppView[], screen: Screen): string {
+function appTable(apps: readonly AppStatus[], screen: Screen): string {
   const hasBackups = apps.some((app) => app.backedUpAt ?? app.restoreTestedAt);
+  const hasTraffic = apps.some(({ traffic }) => traffic?.requests);
   const ago = (at: number | undefined) => (at ? `${age(at, screen.now)} ago` : "never");
   const rows = apps.map(
     ({ name, status, processes, release, deployment, domains, note, ...app }) => [
@@ -59,18 +70,24 @@ function appTable(apps: readonly AppView[], screen: Screen): string {
       note ? "mixed" : (release?.id ?? ""),
       deployment ? `${deployment.state} ${age(deployment.progressAt, screen.now)} ago` : "",
       ...(hasBackups ? [ago(app.restoreTestedAt)] : []),
+      ...(hasTraffic ? trafficCells(app.traffic) : []),
       domains.map(({ url }) => url).join(" "),
     ],
   );
   const titles = ["APP", "STATUS", "PROCESSES", "RELEASE", "DEPLOY"];
   return plainTable(
-    [...titles, ...(hasBackups ? ["RESTORE TESTED"] : []), "DOMAINS"],
+    [
+      ...titles,
+      ...(hasBackups ? ["RESTORE TESTED"] : []),
+      ...(hasTraffic ? ["REQUESTS", "ERRORS", "P99"] : []),
+      "DOMAINS",
+    ],
     rows,
     screen,
   );
 }
 
-export function appText(app: AppView, screen: Screen): string {
+export function appText(app: AppStatus, screen: Screen): string {
   const { colors, now } = screen;
   const { name, release, deployment, data, processes, secrets, note } = app;
   const { keep, buildCommand, releaseCommand } = processes[0]?.spec ?? {};
@@ -78,6 +95,7 @@ export function appText(app: AppView, screen: Screen): string {
     ["release", release && releaseText(release, now)],
     ["deploy", deployment && `${deployment.state} ${age(deployment.progressAt, now)} ago`],
     ...app.domains.map((domain): [string, string] => ["domain", domainText(domain, now)]),
+    ...(app.traffic ? trafficFacts(name, app.traffic) : []),
     ["visitors", processes[0]?.isInMaintenance ? "get the maintenance page" : undefined],
     ["data", data ? dataText(data) : keep?.join(", ")],
     ["backup", app.backedUpAt ? `${age(app.backedUpAt, now)} ago` : undefined],
@@ -105,6 +123,36 @@ export function appText(app: AppView, screen: Screen): string {
     ...[...problems, ...(note ? [note] : [])].map((text) => `${colors.yellow("!")} ${text}\n`),
     ...new Set(processes.map(({ lastWords }) => lastOutputText(lastWords))),
   ].join("");
+}
+
+function trafficCells(traffic: TrafficSummary | undefined): string[] {
+  if (!traffic?.requests) return ["", "", ""];
+  return [
+    rateText(traffic),
+    failedShare(traffic),
+    traffic.p99Ms === null ? "" : `${traffic.p99Ms} ms`,
+  ];
+}
+
+function trafficFacts(app: string, traffic: TrafficSummary): [string, string | undefined][] {
+  const { requests, failures, p50Ms, p99Ms, missing } = traffic;
+  const period = `in the last ${recentMinutes} minutes`;
+  const caveat = missing.length > 0 ? `; those through ${missing.join(", ")} are not counted` : "";
+  if (requests === 0) return [["requests", `none ${period}${caveat}`]];
+  const errors = `${failures} (${failedShare(traffic)}), causes in \`portal logs --app ${app}\``;
+  return [
+    ["requests", `${requests} ${period} (${rateText(traffic)})${caveat}`],
+    ["errors", failures > 0 ? errors : "none"],
+    ["latency", p50Ms === null ? undefined : `median ${p50Ms} ms, p99 ${p99Ms} ms`],
+  ];
+}
+
+function rateText({ requestsPerSecond: rate }: TrafficSummary): string {
+  return rate >= 1 ? `${rate}/s` : `${Number((60 * rate).toPrecision(2))}/min`;
+}
+
+function failedShare({ requests, failures }: TrafficSummary): string {
+  return `${Number(((100 * failures) / requests).toPrecision(3))}%`;
 }
 
 function restoreText(

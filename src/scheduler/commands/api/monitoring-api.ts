@@ -1,5 +1,5 @@
-// The queries and responses of the routes that serve logs, usage history, events and the stream of
-// all changes.
+// The queries and responses of the routes that serve logs, usage and traffic history, events and
+// the stream of all changes.
 
 import { z } from "zod";
 import { nameSchema, slotSchema } from "../../shared/model/names.ts";
@@ -13,6 +13,12 @@ export const logsQuerySchema = z.strictObject({
   slot: slotSchema.optional(),
   /** Includes the other processes of the app that the worker is named after. */
   app: z.stringbool().optional(),
+  /** Returns a site's request log instead of the instances' output. */
+  requests: z.stringbool().optional(),
+  /** With `requests`, returns each line as a JSON object. */
+  json: z.stringbool().optional(),
+  /** Adds a site's failed requests to the instances' output. */
+  failures: z.stringbool().optional(),
   /** Number of lines to read from the end of each log. The default is 100, or all with `since`. */
   lines: z.coerce.number().int().min(0).max(100_000).optional(),
   /** Omits earlier lines. An age such as "10m", or a time in ISO 8601. */
@@ -69,6 +75,38 @@ export const usageViewSchema = z
   })
   .meta({ id: "Usage" });
 
+/** Query of GET /manage/workers/:name/traffic. With `app`, all sites of the app are summed. */
+export const trafficQuerySchema = usageQuerySchema.extend({ app: z.stringbool().optional() });
+
+/** An estimated percentile of the time until a response begins. It is null without requests. */
+const latencySchema = z.number().nullable();
+
+const trafficSummarySchema = z.object({
+  /** The start of the period, which lasts until now. */
+  since: z.number().int(),
+  /** This includes the failures. */
+  requests: z.number(),
+  failures: z.number(),
+  requestsPerSecond: z.number(),
+  p50Ms: latencySchema,
+  p99Ms: latencySchema,
+  /** Agents that are offline, too old or could not be asked. Their requests are not included. */
+  missing: z.array(nameSchema),
+});
+
+/** Traffic history as columns of equal length, oldest first. The last step is incomplete. */
+export const trafficViewSchema = z
+  .object({
+    stepMs: z.number(),
+    at: z.array(z.number().int()),
+    requestsPerSecond: z.array(z.number()),
+    failuresPerSecond: z.array(z.number()),
+    p50Ms: z.array(latencySchema),
+    p99Ms: z.array(latencySchema),
+    total: trafficSummarySchema,
+  })
+  .meta({ id: "Traffic" });
+
 /**
  * Query of GET /manage/events. It selects the events that follow `after`, or else the newest ones.
  * They are returned oldest first.
@@ -117,6 +155,8 @@ export const watchEventSchemas = {
 
 export type LogSourceList = z.output<typeof logSourceListSchema>;
 export type UsageView = z.output<typeof usageViewSchema>;
+export type TrafficSummary = z.output<typeof trafficSummarySchema>;
+export type TrafficView = z.output<typeof trafficViewSchema>;
 export type EventsQuery = z.output<typeof eventsQuerySchema>;
 export type EventList = z.output<typeof eventListSchema>;
 export type WatchEvents = {

@@ -1,6 +1,6 @@
 // Selects the logs of an app's processes.
 
-import { readClusterState } from "../../planner/state/cluster-state.ts";
+import { type ClusterState, readClusterState } from "../../planner/state/cluster-state.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import type { Store } from "../../shared/store/store.ts";
 import { noSuchApp, workersOfApp } from "../view/app-view.ts";
@@ -30,18 +30,10 @@ export async function findAppLogs(
   query: AppLogQuery,
 ): Promise<{ readonly sources: LogSource[]; readonly choice: LogChoice }> {
   const { process, agent, follow, since = 0 } = query;
-  const workers = workersOfApp(await readClusterState(store), app);
-  if (workers.length === 0) throw noSuchApp(app);
-  const names = [`${app}.${process}`, process, process === "web" ? app : undefined];
-  const worker = process === undefined ? undefined : names.find((it) => it && workers.includes(it));
-  if (process !== undefined && worker === undefined) {
-    const hint = `its processes are ${workers.join(", ")}`;
-    throw new ControlError("not-found", `"${app}" has no process "${process}"`, { hint });
-  }
+  const workers = chooseProcesses(await readClusterState(store), app, process);
+  const worker = process === undefined ? undefined : workers[0];
   const choice = { app, worker, agent };
-  const found = await Promise.all(
-    (worker ? [worker] : workers).map((it) => readLogSources(store, it)),
-  );
+  const found = await Promise.all(workers.map((it) => readLogSources(store, it)));
   const sources = found.flatMap((all) => {
     const own = all.filter((source) => isChosen(source, choice));
     const isPastRun = ({ slot, isGone }: LogSource) => isGone && slot.startsWith("at-");
@@ -61,4 +53,16 @@ export async function findAppLogs(
   if (sources.length > 0 || follow) return { sources, choice };
   const hint = "`portal status` shows what its processes are waiting for";
   throw new ControlError("not-found", `"${worker ?? app}" has no log to read`, { hint });
+}
+
+/** Returns the app's workers, or only that of `process`. Throws a ControlError if there is none. */
+export function chooseProcesses(cluster: ClusterState, app: string, process?: string): string[] {
+  const workers = workersOfApp(cluster, app);
+  if (workers.length === 0) throw noSuchApp(app);
+  if (process === undefined) return workers;
+  const names = [`${app}.${process}`, process, process === "web" ? app : undefined];
+  const worker = names.find((it) => it && workers.includes(it));
+  if (worker) return [worker];
+  const hint = `its processes are ${workers.join(", ")}`;
+  throw new ControlError("not-found", `"${app}" has no process "${process}"`, { hint });
 }

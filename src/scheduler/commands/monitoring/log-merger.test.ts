@@ -85,3 +85,11 @@ test("parses the start of a query, which lifts the default limit on lines", () =
   expect(rangeOf({ since: "1m" }, now).all).toBe(true);
   expect(rangeOf({ since: "1m", lines: 5 }, now)).toMatchObject({ all: false, lines: 5 });
 });
+
+test("a pinned log outlasts any number of others", async () => {
+  const merger = new LogMerger({ follow: false, signal: new AbortController().signal });
+  merger.pin(() => Readable.from([[entry(0)]]));
+  for (let name = 0; name <= maxLogs; name++)
+    merger.add(String(name), () => Readable.from([[entry(1)]]));
+  expect(await text(merger)).toBe(`0 ${"1 ".repeat(maxLogs)}`);
+});

@@ -19,6 +19,7 @@ export interface LogEntry {
 }
 
 type Batches = AsyncIterable<readonly LogEntry[]>;
+export type OpenInput = (signal: AbortSignal) => Batches;
 
 interface Batch {
   readonly entries: readonly LogEntry[];
@@ -49,6 +50,7 @@ export class LogMerger implements AsyncIterable<Uint8Array> {
   readonly #clock: Clock;
   /** Inputs by log name, oldest first. */
   readonly #inputs = new Map<string, Input>();
+  readonly #pinned: Input[] = [];
   readonly #arrived = new Wakeup();
   readonly #taken = new Wakeup();
   #failure: { readonly error: unknown } | undefined;
@@ -66,13 +68,26 @@ export class LogMerger implements AsyncIterable<Uint8Array> {
    * Starts reading a log, unless it was added before. At `maxLogs`, it replaces the oldest log. The
    * short-lived ones go first, so that the runs of a schedule do not displace a service.
    */
-  add(name: string, open: (signal: AbortSignal) => Batches, isShortLived = false): void {
+  add(name: string, open: OpenInput, isShortLived = false): void {
     if (this.#inputs.has(name) || this.#signal.aborted) return;
     const inputs = [...this.#inputs].sort(([, a], [, b]) => +b.isShortLived - +a.isShortLived);
     for (const [oldest, { reader }] of inputs.slice(0, 1 - maxLogs)) {
       reader.abort();
       this.#inputs.delete(oldest);
     }
+    this.#inputs.set(name, this.#start(open, isShortLived));
+  }
+
+  /** Starts reading a log that is never replaced and replaces none. The caller limits their number. */
+  pin(open: OpenInput): void {
+    this.#pinned.push(this.#start(open, false));
+  }
+
+  get #all(): Input[] {
+    return [...this.#inputs.values(), ...this.#pinned];
+  }
+
+  #start(open: OpenInput, isShortLived: boolean): Input {
     const reader = new AbortController();
     const expectedUntilMs = this.#clock.now() + firstBatchMs;
     const input: Input = {
@@ -83,9 +98,9 @@ export class LogMerger implements AsyncIterable<Uint8Array> {
       expectedUntilMs,
       hasEnded: false,
     };
-    this.#inputs.set(name, input);
     const { signal, dispose } = anySignal([reader.signal, this.#signal]);
     void this.#pump(input, open(signal), signal).then(dispose);
+    return input;
   }
 
   /**
@@ -100,15 +115,14 @@ export class LogMerger implements AsyncIterable<Uint8Array> {
         this.#taken.wake();
         yield Buffer.concat(outputs);
       } else if (this.#failure) throw this.#failure.error;
-      else if (!this.#follows && [...this.#inputs.values()].every(({ hasEnded }) => hasEnded))
-        return;
+      else if (!this.#follows && this.#all.every(({ hasEnded }) => hasEnded)) return;
       else await this.#arrived.waitAtMost(this.#clock, waitMs, { signal });
     }
   }
 
   /** Removes the entries that are due. `waitMs` is the time until the next one is, if known. */
   #take(): { outputs: Uint8Array[]; waitMs?: number } {
-    const inputs = [...this.#inputs.values()];
+    const inputs = this.#all;
     const nowMs = this.#clock.now();
     const outputs: Uint8Array[] = [];
     for (let bytes = 0; bytes < maxChunkBytes; ) {

@@ -10,7 +10,7 @@ import { claimRecordSchema } from "../../shared/model/records.ts";
 import type { TimedLine } from "../../shared/protocols/timed-lines.ts";
 import { recordOf } from "../../shared/store/record.ts";
 import type { KeyChange, Store } from "../../shared/store/store.ts";
-import { type LogEntry, LogMerger, maxLogs } from "./log-merger.ts";
+import { type LogEntry, LogMerger, maxLogs, type OpenInput } from "./log-merger.ts";
 import { isChosen, type LogChoice, type LogSource } from "./log-sources.ts";
 import { type LogOptions, readLog, readsHistory, readTimedLines } from "./read-log.ts";
 
@@ -19,6 +19,8 @@ export interface WorkerLogOptions extends Omit<LogOptions, "stderr" | "times">, 
   readonly timestamps?: boolean | undefined;
   /** The stream to read. The default is both. */
   readonly stream?: "stdout" | "stderr" | undefined;
+  /** These are merged with the last group of the instances' logs. */
+  readonly requestLogs?: readonly OpenInput[];
 }
 
 type Chunks = AsyncGenerator<Uint8Array, void>;
@@ -40,6 +42,7 @@ export async function* readWorkerLogs(
   sources: readonly LogSource[],
   options: WorkerLogOptions,
 ): Chunks {
+  const { requestLogs = [] } = options;
   const logs = logsOf(sources, options.stream);
   const shown = readsHistory(options) && !options.follow ? logs : newestLogs(logs);
   const done = new AbortController();
@@ -53,20 +56,23 @@ export async function* readWorkerLogs(
   // The logs that one instance has left on several agents are read one after another.
   const chains = new Map<string, Log[]>();
   for (const log of shown) chains.set(log.name, [...(chains.get(log.name) ?? []), log]);
+  const all = [...chains.values()];
   const merge = (group: readonly Log[][]) => {
     const merger = new LogMerger({ follow: options.follow, signal });
     for (const chain of group)
       merger.add(keyOf(chain.at(-1)), (signal) => reader.read(chain, { signal }), isRun(chain[0]));
+    if (group.at(-1) === all.at(-1)) for (const open of requestLogs) merger.pin(open);
     return merger;
   };
-  const all = [...chains.values()];
   try {
     if (!options.follow) {
-      for (let at = 0; at < all.length; at += maxLogs) yield* merge(all.slice(at, at + maxLogs));
+      for (let at = 0; at === 0 || at < all.length; at += maxLogs)
+        yield* merge(all.slice(at, at + maxLogs));
       yield* reader.failureLines();
       return yield* omitted;
     }
-    await checkAccess(store, shown);
+    const live = shown.find(({ isTailOnly }) => !isTailOnly);
+    if (live || requestLogs.length > 0) await checkAccess(store, live?.agent);
     yield new Uint8Array(0);
     yield* omitted;
     if (signal.aborted) return;
@@ -81,8 +87,9 @@ export async function* readWorkerLogs(
         );
       }
     };
-    const name = options.app ?? `${logs[0]?.worker}/`;
-    if (logs.every((log) => log.isGone || shown.includes(log)))
+    const worker = logs[0]?.worker ?? options.worker;
+    const name = options.app ?? (worker && `${worker}/`);
+    if (name && logs.every((log) => log.isGone || shown.includes(log)))
       watchPlacements(store, prefixes.claims + name, sources, signal, onPlaced);
     yield* merger;
   } finally {
@@ -102,10 +109,9 @@ function newestLogs(logs: readonly Log[]): Log[] {
  * Rejects unless the user may send requests to agents and consume the responses. A caller takes the
  * first chunk as success, so the refusal must come before it. Deleting absent keys changes nothing.
  */
-async function checkAccess(store: Store, logs: readonly Log[]): Promise<void> {
-  const log = logs.find(({ isTailOnly }) => !isTailOnly);
-  if (!log || store.queryAgent) return;
-  const absent = [keys.logRequest(log.agent, "check"), `${prefixes.logChunks}check`];
+async function checkAccess(store: Store, agent = "any"): Promise<void> {
+  if (store.queryAgent) return;
+  const absent = [keys.logRequest(agent, "check"), `${prefixes.logChunks}check`];
   await store.commit(
     [],
     absent.map((key) => ({ delete: key })),
@@ -119,12 +125,15 @@ class EntryReader {
   readonly #options: WorkerLogOptions;
   readonly #names: ReadonlySet<string>;
   readonly #width: number;
+  /** Whether the output may have other lines than those of one worker's instances. */
+  readonly #isMixed: boolean;
   readonly #failures = new Map<Log, ControlError>();
 
   constructor(store: Store, logs: readonly Log[], options: WorkerLogOptions) {
     this.#store = store;
     this.#logs = logs;
     this.#options = options;
+    this.#isMixed = Boolean(options.app || options.requestLogs?.length);
     this.#names = new Set(logs.map(({ name }) => name));
     this.#width = logs.reduce((width, { name }) => Math.max(width, name.length), 0);
   }
@@ -136,7 +145,7 @@ class EntryReader {
       const follow = this.#options.follow && isLast && !log.isTailOnly;
       const range = log.skipsOldLines && { lines: 0, all: false, since: undefined };
       const options = { ...this.#options, ...more, ...range, follow, stderr: log.stderr };
-      const isOnlyLog = !options.app && this.#logs.length === 1 && log === this.#logs[0];
+      const isOnlyLog = !this.#isMixed && this.#logs.length === 1 && log === this.#logs[0];
       if (isOnlyLog && !options.timestamps && options.since === undefined) {
         // A single log is passed on byte for byte, including an unfinished last line.
         for await (const output of readLog(this.#store, log, options))
@@ -178,7 +187,7 @@ class EntryReader {
   }
 
   #labelOf({ name }: Log): string {
-    const isOnlyName = !this.#options.app && this.#names.size === 1 && this.#names.has(name);
+    const isOnlyName = !this.#isMixed && this.#names.size === 1 && this.#names.has(name);
     return isOnlyName ? "" : `${name.padEnd(this.#width)} | `;
   }
 }

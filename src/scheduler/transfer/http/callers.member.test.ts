@@ -29,7 +29,7 @@ test.skipIf(isStoreShared)(
     expect(await restart(`${session}; ${guestName}`)).toMatchObject({ changedBy: "127.0.0.1" });
     expect(await restart(`${session}; ${name}`)).toMatchObject({ changedBy: "Zoë B" });
 
-    const ofWorker = ["why", "history", "logs", "log-sources", "usage"].map(
+    const ofWorker = ["why", "history", "logs", "log-sources", "usage", "traffic"].map(
       (it) => `workers/web/${it}`,
     );
     const paths = ["workers", "jobs", "agents", "events", "webhook", "watch", ...ofWorker];

@@ -2,10 +2,9 @@
 
 import { Readable } from "node:stream";
 import { logSourceListSchema, logsQuerySchema } from "../../commands/api/monitoring-api.ts";
-import { findAppLogs } from "../../commands/monitoring/find-app-logs.ts";
 import { rangeOf } from "../../commands/monitoring/log-range.ts";
-import { findLogs, logSourceList, readLogSources } from "../../commands/monitoring/log-sources.ts";
-import { readWorkerLogs } from "../../commands/monitoring/worker-logs.ts";
+import { logSourceList, readLogSources } from "../../commands/monitoring/log-sources.ts";
+import { queryLogs } from "../../commands/monitoring/query-logs.ts";
 import {
   namedParams,
   type RouteContext,
@@ -23,7 +22,7 @@ export function logRoute(server: TransferServer, { route, callers, now }: RouteC
         operationId: "readLogs",
         summary: "Read the output of a worker's instances as text",
         description:
-          "Returns the log of the instance in `slot`, or of all instances in time order with each line prefixed by its instance. With `app`, it includes all processes of the app. With `follow`, streams new lines until the client disconnects.",
+          "Returns the log of the instance in `slot`, or of all instances in time order with each line prefixed by its instance. With `app`, it includes all processes of the app. With `failures`, it includes a site's failed requests. With `requests`, it returns the site's request log instead, which `json` formats as one object per line. With `follow`, streams new lines until the client disconnects.",
         params: namedParams,
         querystring: logsQuerySchema,
         response: textReply("text/plain", "The log lines."),
@@ -34,21 +33,15 @@ export function logRoute(server: TransferServer, { route, callers, now }: RouteC
       reply.raw.on("close", () => disconnected.abort());
       const { store } = await callers.of(request);
       const { name } = request.params;
-      const { download: all, app, ...query } = request.query;
+      const { download: all, ...query } = request.query;
       const range = rangeOf({ ...query, all }, now());
-      const { sources, choice } = app
-        ? await findAppLogs(store, name, { ...query, ...range })
-        : { sources: await findLogs(store, name, query), choice: {} };
-      const logs = readWorkerLogs(store, sources, {
-        ...query,
-        ...choice,
-        ...range,
-        signal: disconnected.signal,
-      });
+      const logs = queryLogs(store, name, { ...query, ...range, signal: disconnected.signal });
       // Read the first chunk before sending the headers, so that an unresponsive agent results in
       // an error status.
       const first = await logs.next();
-      const file = [name, query.slot, query.stream].filter(Boolean).join("-");
+      const file = [name, query.slot, query.stream, query.requests && "requests"]
+        .filter(Boolean)
+        .join("-");
       if (all) reply.header("content-disposition", `attachment; filename="${file}.log"`);
       reply.type("text/plain; charset=utf-8").header("x-content-type-options", "nosniff");
       // Send the headers now, because an idle log may produce no output for hours.

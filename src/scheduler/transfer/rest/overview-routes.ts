@@ -1,5 +1,5 @@
-// The routes under /manage/apps, /manage/jobs, /manage/agents and /manage/events, and the CPU and
-// memory history of workers and agents.
+// The routes under /manage/apps, /manage/jobs, /manage/agents and /manage/events, the CPU and
+// memory history of workers and agents, and the traffic history of sites.
 
 import {
   type AgentView,
@@ -13,11 +13,14 @@ import {
   type EventsQuery,
   eventListSchema,
   eventsQuerySchema,
+  trafficQuerySchema,
+  trafficViewSchema,
   usageQuerySchema,
   usageViewSchema,
 } from "../../commands/api/monitoring-api.ts";
 import { drainRequestSchema } from "../../commands/api/operations-api.ts";
 import { drainAgent, endDrain } from "../../commands/cluster/drain-agent.ts";
+import { readTraffic } from "../../commands/monitoring/read-traffic.ts";
 import { readAgentUsage, readWorkerUsage } from "../../commands/monitoring/read-usage.ts";
 import { agentView, agentViewOrLost, agentViews } from "../../commands/view/agent-view.ts";
 import { appViews, readApp } from "../../commands/view/app-view.ts";
@@ -152,4 +155,14 @@ export function usageRoutes({ route, now }: RouteContext): void {
       handle: ({ store }, { params, query }) => read(store, params.name, query.span, now()),
     });
   }
+
+  route("GET", "/manage/workers/:name/traffic", {
+    tags: ["workers"],
+    operationId: "getWorkerTraffic",
+    summary: "Get the request rate, failures and latency of a site for the last hour or day",
+    params: namedParams,
+    querystring: trafficQuerySchema,
+    response: replies(trafficViewSchema),
+    handle: ({ store }, { params, query }) => readTraffic(store, params.name, query, now()),
+  });
 }
