@@ -6,16 +6,11 @@ import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { escapeOutput } from "../../base/text/escape-controls.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import { logsQuerySchema, type UsageView } from "../../scheduler/commands/api/monitoring-api.ts";
-import { findAppLogs } from "../../scheduler/commands/monitoring/find-app-logs.ts";
 import { rangeOf } from "../../scheduler/commands/monitoring/log-range.ts";
-import {
-  findLogs,
-  logSourceList,
-  readLogSources,
-} from "../../scheduler/commands/monitoring/log-sources.ts";
+import { logSourceList, readLogSources } from "../../scheduler/commands/monitoring/log-sources.ts";
+import { type LogsQuery, queryLogs } from "../../scheduler/commands/monitoring/query-logs.ts";
 import { maxLines } from "../../scheduler/commands/monitoring/read-log.ts";
 import { readAgentUsage, readWorkerUsage } from "../../scheduler/commands/monitoring/read-usage.ts";
-import { readWorkerLogs } from "../../scheduler/commands/monitoring/worker-logs.ts";
 import type { UsageSpan } from "../../scheduler/shared/model/agent-requests.ts";
 import { check } from "../../scheduler/shared/model/check.ts";
 import type { CommandRun } from "../context/command-run.ts";
@@ -37,6 +32,8 @@ export interface LogFlags {
   readonly stdout?: boolean;
   readonly stderr?: boolean;
   readonly agent?: string;
+  readonly requests?: boolean;
+  readonly failures?: boolean;
   readonly list?: boolean;
 }
 
@@ -53,10 +50,11 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
 export async function printLogs(
   run: CommandRun,
   name: string,
-  { slot, app, process }: { slot?: string | undefined; app?: string; process?: string | undefined },
+  choice: Pick<LogsQuery, "slot" | "app" | "process">,
   flags: LogFlags,
 ): Promise<void> {
-  const { follow = false, lines = 0, timestamps, agent, stdout = false, stderr = false } = flags;
+  const { follow = false, lines = 0, agent, stdout = false, stderr = false } = flags;
+  const { requests, failures, timestamps = requests } = flags;
   if (lines > maxLines) {
     throw new UsageError(
       `--lines: ${lines} is too large`,
@@ -69,13 +67,14 @@ export async function printLogs(
   await withAuthor(run, async ({ store }) => {
     const search = check(logsQuerySchema.shape.search, flags.search, "--search");
     const range = rangeOf(flags, Date.now());
-    const { sources, choice } = app
-      ? await findAppLogs(store, app, { process, agent, follow, search, ...range })
-      : { sources: await findLogs(store, name, { slot, agent }), choice: { slot, agent } };
     // Visitors can influence a log, and a terminal obeys sequences that set its clipboard or type text.
     const decoder = run.cli.io.stdout.isTTY ? new StringDecoder() : undefined;
-    for await (const chunk of readWorkerLogs(store, sources, {
+    for await (const chunk of queryLogs(store, name, {
       ...choice,
+      agent,
+      requests,
+      failures,
+      json: run.isJson,
       follow,
       ...range,
       timestamps,

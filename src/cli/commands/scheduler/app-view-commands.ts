@@ -19,8 +19,13 @@ export function statusCommand(cli: Cli, program: Command): Command {
 export function logsCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "logs [process]",
-    summary: "Show the output of an app's processes, merged in time order",
-    examples: ["portal logs --follow", "portal logs web --since 10m", "portal logs --build"],
+    summary: "Show an app's output and failed requests, merged in time order",
+    examples: [
+      "portal logs --follow",
+      "portal logs web --since 10m",
+      "portal logs --requests",
+      "portal logs --build",
+    ],
     load: async () => (await import("../../app/logs-action.ts")).logs,
   });
   return addLogFlags(addAppFlags(command))

@@ -7,6 +7,7 @@ export function addLogFlags(command: Command): Command {
   return command
     .option("-f, --follow", "keep printing new lines")
     .option("--lines <number>", "number of recent lines to show (default: 100)", parseLines)
+    .option("--requests", "show the site's requests instead of its output")
     .option("--all", "show all retained lines")
     .option("--since <time>", "show all lines since an age (10m, 2d) or a time (2026-01-31T08:00)")
     .option("-t, --timestamps", "prefix each line with its time, in UTC")

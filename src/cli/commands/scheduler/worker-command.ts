@@ -252,6 +252,7 @@ function addObserveCommands(cli: Cli, group: Command): void {
     load: async () => (await import("../../worker/observe-actions.ts")).logs,
   });
   addLogFlags(logs)
+    .option("--failures", "also show the site's failed requests")
     .option("--stdout", "only standard output (requires a worker with --stderr-apart)")
     .option("--stderr", "only standard error (requires a worker with --stderr-apart)")
     .option("--agent <name>", "only output from this agent")
