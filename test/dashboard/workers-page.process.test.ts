@@ -1,5 +1,7 @@
 // Tests the worker pages in a real browser, with a real agent.
 
+import { once } from "node:events";
+import { get } from "node:http";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { freePorts } from "../support/free-ports.mjs";
@@ -101,6 +103,39 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     const json = JSON.parse(await scheduler.portal("status", "bakery", "-w", "json"));
     expect(json.restoreTestedAt).toBe(trial.at);
     await scheduler.portal("del", "scheduler/backups/agent-1");
+  });
+
+  test("plots a site's traffic, and links to its failed requests, which it shows as text", async () => {
+    const [port] = await freePorts(1);
+    const server = `http.createServer((request, reply) => request.url === "/" ? reply.end() : request.socket.destroy()).on("clientError", (_, socket) => socket.destroy()).listen(process.env.PORT, "127.0.0.1")`;
+    await scheduler.portal(
+      "worker",
+      "create",
+      "kiosk",
+      "--port",
+      `${port}`,
+      "--site",
+      "--",
+      "node",
+      "-e",
+      server,
+    );
+    await scheduler.running("kiosk");
+    const visit = async (path: string) => {
+      const [response] = await once(get({ host: "127.0.0.1", port, path }), "response");
+      return response.resume().statusCode;
+    };
+    await expect.poll(() => visit("/")).toBe(200);
+    expect(await visit("/<b>\x9b")).toBe(502);
+    await expect.poll(() => scheduler.portal("status", "kiosk")).toMatch(/errors +1 /);
+    const page = await open("workers/kiosk");
+    await page.getByText("Failed requests").waitFor();
+    await page.getByRole("link", { name: "1 failed" }).click();
+    const shown = () => page.getByRole("log").textContent();
+    await expect.poll(shown).toMatch(/^requests@agent-1.* GET \/<b>\\x9b 502 .*failed: .*\n$/);
+    await page.getByRole("searchbox").fill("");
+    await expect.poll(shown).toContain("GET / 200");
+    await page.context().close();
   });
 
   test("runs a schedule now", async () => {

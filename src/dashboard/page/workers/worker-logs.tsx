@@ -39,7 +39,7 @@ const streamLabels: Readonly<Record<string, string>> = {
 };
 
 export function WorkerLogs({ name, worker, query, isApp }: WorkerLogsProps) {
-  const { slot, app, stream = "", search = "" } = query;
+  const { slot, app, requests, stream = "", search = "" } = query;
   const timestamps = query.timestamps === "true" ? "true" : "";
   const show = (change: Route["query"]) =>
     goTo(linkTo(["workers", name], { ...query, ...change }), true);
@@ -55,12 +55,13 @@ export function WorkerLogs({ name, worker, query, isApp }: WorkerLogsProps) {
   const sources = value?.sources ?? [];
   const address = `${workerUrl(name)}/logs`;
   const follows = search === "";
+  const failures = slot || stream ? "" : "true";
+  const selection = requests
+    ? { requests, timestamps }
+    : { slot, app, stream, failures, timestamps };
   const url = withQuery(address, {
-    slot,
-    app,
-    stream,
+    ...selection,
     search,
-    timestamps,
     lines: maxLines,
     follow: String(follows),
   });
@@ -71,16 +72,14 @@ export function WorkerLogs({ name, worker, query, isApp }: WorkerLogsProps) {
   const lost = sources.find((source) => source.isTailOnly && source.slot === (slot ?? source.slot));
   const slots = new Set([...sources.map((source) => source.slot), ...(slot ? [slot] : [])]);
   const hasInstance = (one: string) => worker?.instances.some((instance) => instance.slot === one);
-  const emptyText = follows ? "No output yet." : "No matching lines.";
+  const emptyText = follows ? `No ${requests ? "requests" : "output"} yet.` : "No matching lines.";
   return (
     <div class="logs">
       <div class="logs-bar">
         <select
           aria-label="Instance"
-          value={app ? "app" : (slot ?? "")}
-          onChange={({ currentTarget: { value } }) =>
-            show(value === "app" ? { slot: "", app: "true" } : { slot: value, app: "" })
-          }
+          value={requests ? "requests" : app ? "app" : (slot ?? "")}
+          onChange={({ currentTarget: { value } }) => show(queryOfOption(value))}
         >
           {isApp && <option value="app">All processes</option>}
           <option value="">All instances</option>
@@ -90,8 +89,9 @@ export function WorkerLogs({ name, worker, query, isApp }: WorkerLogsProps) {
               {hasInstance(one) || one === "build" || one === "release" ? "" : " (exited)"}
             </option>
           ))}
+          {worker?.spec.site && <option value="requests">Requests</option>}
         </select>
-        {worker?.spec.logs.stderrApart && (
+        {worker?.spec.logs.stderrApart && !requests && (
           <Choice
             label="Stream"
             options={streamLabels}
@@ -109,18 +109,14 @@ export function WorkerLogs({ name, worker, query, isApp }: WorkerLogsProps) {
         <State
           log={log}
           follows={follows}
-          isRunning={slot ? hasInstance(slot) : !!worker?.running}
+          isRunning={slot ? hasInstance(slot) : Boolean(requests || worker?.running)}
         />
-        <a
-          class="button"
-          href={withQuery(address, { slot, app, stream, timestamps, download: "true" })}
-          download
-        >
+        <a class="button" href={withQuery(address, { ...selection, download: "true" })} download>
           <Icon name="download" /> <span class="roomy">Download</span>
         </a>
       </div>
       {log.problem && <Notice tone="warn">{log.problem}</Notice>}
-      {lost && (
+      {lost && !requests && (
         <Notice>Agent {lost.agent} is unreachable, so only its last lines are available.</Notice>
       )}
       <LogLines
@@ -132,14 +128,23 @@ export function WorkerLogs({ name, worker, query, isApp }: WorkerLogsProps) {
         lines={log.lines}
         placeholder={log.state === "connecting" || log.problem ? "" : emptyText}
       />
-      {worker && !worker.spec.logs.stderrApart && !worker.spec.partOf && !worker.spec.processes && (
-        <p class="hint">
-          To view stderr separately from stdout, run:{" "}
-          <code>portal worker set {name} --stderr-apart</code>
-        </p>
-      )}
+      {worker &&
+        !requests &&
+        !worker.spec.logs.stderrApart &&
+        !worker.spec.partOf &&
+        !worker.spec.processes && (
+          <p class="hint">
+            To view stderr separately from stdout, run:{" "}
+            <code>portal worker set {name} --stderr-apart</code>
+          </p>
+        )}
     </div>
   );
+}
+
+function queryOfOption(value: string): Route["query"] {
+  const chosen = value === "app" || value === "requests" ? { [value]: "true" } : { slot: value };
+  return { slot: "", app: "", requests: "", ...chosen };
 }
 
 function State(props: {

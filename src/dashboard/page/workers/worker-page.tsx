@@ -20,6 +20,7 @@ import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
 import { UsagePlots } from "../scheduler/usage-plots.tsx";
 import { readyText } from "../scheduler/worker-health.ts";
 import { AppOverview, isMainWorker } from "./app-overview.tsx";
+import { TrafficPlots } from "./traffic-plots.tsx";
 import { WorkerActions } from "./worker-actions.tsx";
 import { WorkerHistory } from "./worker-history.tsx";
 import { WorkerLogs } from "./worker-logs.tsx";
@@ -93,6 +94,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
         </nav>
         <Tab worker={worker} query={query} isApp={isApp} />
       </section>
+      {tab === "instances" && worker.spec.site && <TrafficPlots name={name} />}
       {tab === "instances" && <UsagePlots of="workers" name={name} />}
     </>
   );
