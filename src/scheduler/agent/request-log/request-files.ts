@@ -5,7 +5,8 @@
 //     traffic.json   the traffic history, and the create revision of the worker's record
 //
 // Both logs have the layout of an instance's log (see log-files.ts). They need no time index,
-// because each line begins with its time.
+// because each line begins with its time. That is in Unix milliseconds, since formatting a date
+// would cost more than the rest of the line.
 
 import { join } from "node:path";
 import type { RequestLogKind } from "../../shared/model/agent-requests.ts";
@@ -18,18 +19,16 @@ export interface StampedLine {
   readonly text: string;
 }
 
-const stampLength = "2026-01-31T08:00:00.000Z".length;
-
 export function logFolderOf(siteFolder: string, kind: RequestLogKind): string {
   return join(siteFolder, kind);
 }
 
 export function stampLine(at: number, text: string): string {
-  return `${new Date(at).toISOString()} ${text}`;
+  return `${Math.floor(at)} ${text}`;
 }
 
-/** Returns undefined for the remains of a write that a crash has interrupted. */
+/** Returns undefined for a line that a crash has damaged. */
 export function parseStampedLine(line: string): StampedLine | undefined {
-  const at = line[stampLength] === " " ? Date.parse(line.slice(0, stampLength)) : Number.NaN;
-  return at >= 0 && !line.includes("\0") ? { at, text: line.slice(stampLength + 1) } : undefined;
+  const [, digits, text] = /^(\d{1,15}) ([ -~]+\n)$/.exec(line) ?? [];
+  return text ? { at: Number(digits), text } : undefined;
 }

@@ -49,7 +49,10 @@ export class RequestLogWriter {
       this.#dropped += requests;
       return;
     }
-    const omission = this.#omissionLine(requests - lines.length, "too many arrived at once");
+    const omission = this.#omissionLine(
+      requests - lines.length,
+      "too many arrived before the agent could log them",
+    );
     this.#pending.text += lines.join("") + omission;
     this.#pending.requests += requests;
   }

@@ -141,7 +141,7 @@ test("keeps its lines and counts across a restart with a torn line and without t
   await world.report([failure]);
   await world.restart(async () => {
     const path = "/data/requests/shop/all/log";
-    await writeTextFile(world.disk, path, `${await readTextFile(world.disk, path)}2023-1\0\0`);
+    await writeTextFile(world.disk, path, `${await readTextFile(world.disk, path)}1700 sh\0\0`);
     world.store.cut();
   });
   await world.report([failure]);

@@ -15,8 +15,6 @@ import { forwarderId } from "../../../io/process/drop-root.ts";
 import { programStamp } from "../../../io/process/program-stamp.ts";
 import { settlesWithin } from "../../../io/time/delay.ts";
 import { listenerRecordSchema } from "../../shared/model/endpoint-records.ts";
-import { nameSchema } from "../../shared/model/names.ts";
-import { requestReportSchema } from "../../shared/model/request-reports.ts";
 import { Companion, type CompanionDependencies } from "../companion/companion.ts";
 import type {
   Addresses,
@@ -31,6 +29,7 @@ import {
   forwarderLink,
   mergeRoutes,
 } from "../forwarder/forwarder-link.ts";
+import { receivedReportSchema } from "../request-log/received-report.ts";
 
 export interface ForwarderSupervisorDependencies
   extends AddressTableDependencies,
@@ -46,7 +45,7 @@ const pingMs = 1_000;
 const messageSchema = z.object({
   pid: z.number().optional(),
   listener: z.object({ worker: z.string(), report: listenerRecordSchema.optional() }).optional(),
-  requests: requestReportSchema.extend({ worker: nameSchema }).optional(),
+  requests: receivedReportSchema.optional(),
   line: z.object({ level: z.enum(["info", "warn"]), msg: z.string().max(4_096) }).optional(),
 });
 
