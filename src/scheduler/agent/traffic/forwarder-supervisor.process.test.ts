@@ -8,8 +8,10 @@ import { silentLogger as log } from "../../../base/log/logger.ts";
 import { systemDisk as disk } from "../../../io/disk/disk.ts";
 import { systemNetwork as network } from "../../../io/net/network.ts";
 import { MemoryProcesses } from "../../../io/testing/memory-processes.ts";
+import { SteppedClock } from "../../../io/testing/stepped-clock.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import type { EndpointRecord } from "../../shared/model/endpoint-records.ts";
+import { forwarderLink } from "../forwarder/forwarder-link.ts";
 import { reportOf } from "../request-log/testing/reports.ts";
 import { ForwarderSupervisor } from "./forwarder-supervisor.ts";
 
@@ -51,3 +53,38 @@ test.skipIf(process.platform === "win32")(
     await expect.poll(() => reports).toEqual([requests, ["web", report]]);
   },
 );
+
+test.skipIf(process.platform === "win32").each([
+  ["fails", () => Promise.reject(new Error("EIO"))],
+  ["hangs", () => new Promise<boolean>(() => {})],
+])("keeps pinging the same forwarder while the disk %s", async (_, exists) => {
+  const dataFolder = mkdtempSync(join(tmpdir(), "portal-forwarder-"));
+  const socket = join(dataFolder, "socket");
+  let pings = 0;
+  const server = createServer().listen(socket);
+  server.once("connection", (agent) => {
+    const link = forwarderLink(agent, ({ isPing }) => {
+      if (isPing) pings++;
+      link.send({});
+    });
+  });
+  const clock = new SteppedClock();
+  const supervisor = new ForwarderSupervisor(
+    { agent: "one", machine: "here", dataFolder, socket, siteSocket: socket },
+    {
+      ...{ network, clock, log, processes: new MemoryProcesses({ clock, disk }) },
+      disk: { ...disk, exists },
+      ensureFolder: async () => {},
+      onReport: () => {},
+    },
+  );
+  onTestFinished(() => {
+    void supervisor.close(true);
+    server.close();
+    rmSync(dataFolder, { recursive: true, force: true });
+  });
+  supervisor.update([]);
+  await expect.poll(() => clock.timers).toBe(1);
+  await clock.advance(20_000);
+  expect(pings).toBeGreaterThan(15);
+});

@@ -61,6 +61,8 @@ export class ForwarderSupervisor implements Addresses {
   #running: Promise<void> | undefined;
   #link: ForwarderLink | undefined;
   #hasAnswered = false;
+  #hasSiteSocket = true;
+  #isCheckingSocket = false;
   /** The user ID of the forwarder, if that has fewer rights than the agent. */
   readonly #user = process.getuid?.() === 0 ? forwarderId : undefined;
 
@@ -113,14 +115,24 @@ export class ForwarderSupervisor implements Addresses {
 
   async #probe(): Promise<boolean> {
     if (!this.#link) return this.#attach();
-    const { siteSocket } = this.#options;
     const hasAnswered = this.#hasAnswered;
     this.#hasAnswered = false;
     this.#link.send({ isPing: true });
-    // Only a new forwarder can restore a socket that a cleaner of /tmp has deleted.
-    if (hasAnswered && (!siteSocket || (await this.#dependencies.disk.exists(siteSocket))))
-      return true;
+    void this.#checkSiteSocket();
+    if (hasAnswered && this.#hasSiteSocket) return true;
     throw new Error("the forwarder does not respond");
+  }
+
+  /**
+   * Only a new forwarder can restore a socket that a cleaner of /tmp has deleted. A failing disk must
+   * not count against the forwarder, and a hung one must not delay the pings that fetch its reports.
+   */
+  async #checkSiteSocket(): Promise<void> {
+    const { siteSocket } = this.#options;
+    if (!siteSocket || this.#isCheckingSocket) return;
+    this.#isCheckingSocket = true;
+    this.#hasSiteSocket = await this.#dependencies.disk.exists(siteSocket).catch(() => true);
+    this.#isCheckingSocket = false;
   }
 
   async #attach(): Promise<boolean> {
@@ -135,6 +147,7 @@ export class ForwarderSupervisor implements Addresses {
     await allowTraversal(dataFolder).catch(() => undefined);
     link.send({ agent, machine, program, routes: [...this.#routes.values()] });
     this.#link = link;
+    this.#hasSiteSocket = true;
     this.#hasAnswered = true;
     void link.closed.then(() => {
       if (this.#link === link) this.#link = undefined;
