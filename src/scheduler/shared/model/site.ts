@@ -58,6 +58,8 @@ export const issuerWorker = "(issuer)";
 
 /** Where the copy of a site's static files has its fallback. No other hidden file is copied. */
 export const fallbackPath = "/.fallback.html";
+/** Where the copy has its 404.html, unless the site has a fallback. */
+export const notFoundPath = "/.404.html";
 
 /**
  * The `run` of a site that has only static files. The idle process lets the planner, the agent and
