@@ -6,7 +6,7 @@
 
 import { formatAddress, type HostPort } from "../../../base/text/address.ts";
 import { challengePattern, relayHeader } from "../../shared/model/site.ts";
-import { ruleRoutes } from "./rule-routes.ts";
+import { type Edition, ruleRoutes } from "./rule-routes.ts";
 
 export interface CaddySettings {
   readonly adminSocket: string;
@@ -42,15 +42,27 @@ export interface CaddyConfig {
 export const levels = ["basic", "rules", "shared"] as const;
 export type Level = (typeof levels)[number];
 
+/**
+ * Caddy retries at Let's Encrypt's staging server, and orders in production once that succeeds. If
+ * that order fails, it gives up for good (`ErrNoRetry` in certmagic's `ACMEIssuer.Issue`). However,
+ * only the error of the last issuer counts. This name is the ACME server of a second issuer, which
+ * Caddy rejects with an ordinary error, and without a connection, because its URL lacks TLS.
+ *
+ * Setting `test_ca` to the production server would also keep Caddy trying. A name whose DNS records
+ * are not ready would then use up the limit on failed validations within minutes.
+ */
+export const retryIssuer = "see-the-previous-error.invalid";
+
 export function caddyConfig(
   settings: CaddySettings,
   tlsHosts: readonly string[],
   canDelayClose: boolean,
   level: Level = "rules",
+  edition: Edition = "current",
 ): CaddyConfig {
   const { http, https } = settings;
   const rules =
-    level !== "basic" ? ruleRoutes(`${literal(settings.dataFolder)}/public`) : undefined;
+    level !== "basic" ? ruleRoutes(`${literal(settings.dataFolder)}/public`, edition) : undefined;
   const proxy = {
     handler: "reverse_proxy",
     upstreams: [{ dial: `unix/${literal(settings.siteSocket)}` }],
@@ -110,7 +122,7 @@ export function caddyConfig(
     logging: { logs },
     apps: {
       http: { http_port: http.port, https_port: https.port, servers },
-      tls: { automation: { policies: policies(settings, tlsHosts, level) } },
+      tls: { automation: { policies: policies(settings, tlsHosts, level, edition) } },
       pki: { certificate_authorities: { local: { install_trust: false } } },
     },
   };
@@ -138,7 +150,12 @@ export function portSuffix(settings: CaddySettings, scheme: "http" | "https"): s
   return port === (scheme === "http" ? 80 : 443) ? "" : `:${port}`;
 }
 
-function policies(settings: CaddySettings, hosts: readonly string[], level: Level): object[] {
+function policies(
+  settings: CaddySettings,
+  hosts: readonly string[],
+  level: Level,
+  edition: Edition,
+): object[] {
   const { acmeDirectory, acmeCaFile, acmeEmail, http, https } = settings;
   const acme = {
     module: "acme",
@@ -154,10 +171,13 @@ function policies(settings: CaddySettings, hosts: readonly string[], level: Leve
       bind_host: http.host,
     },
   };
+  const needsRetry = edition === "current" && !acmeDirectory;
+  const url = `http://${retryIssuer}`;
+  const issuers = needsRetry ? [acme, { ...acme, ca: url, test_ca: url }] : [acme];
   const isLocal = (host: string) => isLocalName(host, settings);
   return [
     { subjects: hosts.filter(isLocal), issuers: [{ module: "internal" }] },
-    { subjects: hosts.filter((host) => !isLocal(host)), issuers: [acme] },
+    { subjects: hosts.filter((host) => !isLocal(host)), issuers },
   ].filter(({ subjects }) => subjects.length > 0);
 }
 

@@ -8,11 +8,13 @@ import { readTextFile } from "../../../io/disk/text-file.ts";
 import type { Network } from "../../../io/net/network.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { loopback } from "../../shared/model/ports.ts";
-import type { CaddySettings } from "./caddy-config.ts";
+import { type CaddySettings, retryIssuer } from "./caddy-config.ts";
 
-interface CertificateState {
+export interface CertificateState {
   readonly expiresAt: number | undefined;
   readonly warning?: string;
+  /** With a warning, the time of the last failure that Caddy has logged. */
+  readonly failedAt?: number | undefined;
 }
 
 const handshakeTimeoutMs = 5_000;
@@ -44,13 +46,16 @@ export async function checkCertificates(
     // Caddy renews a certificate when a third of its lifetime is left.
     if (endMs - clock.wallNow() > (endMs - Date.parse(valid_from)) / 6) continue;
     lines ??= (await readTextFile(disk, certificateLog).catch(() => ""))?.split("\n") ?? [];
-    const line = lines.findLast((one) => one.includes(`"identifier":"${servername}"`));
-    const error = parseJsonObject(line ?? "")?.error;
+    const line = lines.findLast(
+      (one) => one.includes(`"identifier":"${servername}"`) && !one.includes(retryIssuer),
+    );
+    const { error, ts } = parseJsonObject(line ?? "") ?? {};
+    const failedAt = Number(ts) * 1000 || undefined;
     const cause = error ? ` (${String(error).slice(0, maxCauseLength)})` : "";
     const state = valid_to
       ? `the certificate is valid only until ${valid_to}`
       : "there is no certificate yet";
-    states.set(servername, { expiresAt, warning: `${state}${cause}; ${remedy}` });
+    states.set(servername, { expiresAt, failedAt, warning: `${state}${cause}; ${remedy}` });
   }
   return states;
 }

@@ -2,22 +2,43 @@
 // sites, so no setting needs a reload. The forwarder (forwarder/site-rules.ts) asks for a feature with
 // a response header that visitors never see. A response without one costs four map lookups.
 //
-//     Portal-Compress: 1       Compress this response. It is not a stream, which 2.6 would delay.
-//     Portal-Early: 1          The app responds while it is still reading the request.
-//     Portal-Files: NAME       Answer from this copy of static files (releases/public-files.ts).
+//     Portal-Compress: 1           Compress this response. Its body is complete.
+//     Portal-Compress: <partial>   The body has a known length, but it may still be cut off.
+//     Portal-Early: 1              The app responds while it is still reading the request.
+//     Portal-Files: NAME           Answer from this copy of static files (releases/public-files.ts).
 //
 // A machine that lacks a copy asks the Caddy of another one for the host NAME.invalid.
+//
+// Before 2.7.6, Caddy ends a response normally when its upstream fails. Only Content-Length then
+// reveals the cut, and compression removes that header. A partial body is therefore compressed only
+// by a later Caddy. The configuration of 0.4.0 strips and ignores a value that starts with "<".
 
-import { fallbackPath } from "../../shared/model/site.ts";
+import { fallbackPath, notFoundPath } from "../../shared/model/site.ts";
+
+/** The release whose configuration is built. An earlier one is built only to recognize it. */
+export type Edition = "0.4.0" | "current";
 
 const textTypes = ["text/*", "*javascript*", "*json*", "*/xml*", "*+xml*", "*/wasm"];
 // Only a captured name reaches the root, so no header can lead out of the copies.
 const copyPattern = "^([0-9a-f]{40})";
 const copyName = "{http.regexp.copy.1}";
+/**
+ * Matches from Caddy 2.8, which added this placeholder. Caddy resumes its saved configuration after
+ * an upgrade, so the agent cannot make this decision when it loads one.
+ */
+const abortsCutResponses = { "{http.request.local}": { pattern: ":", name: "local" } };
+/** Caddy would answer these with a part of the 404 page, or with none of it. */
+const conditionalHeaders = [
+  "Range",
+  "If-Match",
+  "If-None-Match",
+  "If-Modified-Since",
+  "If-Unmodified-Since",
+];
 
 /** `copies` is the directory of the static files. */
-export function ruleRoutes(copies: string) {
-  const serve = { handler: "subroute", routes: fileRoutes(`${copies}/${copyName}`) };
+export function ruleRoutes(copies: string, edition: Edition) {
+  const serve = { handler: "subroute", routes: fileRoutes(`${copies}/${copyName}`, edition) };
   const isFetch = {
     header_regexp: { Host: { pattern: `${copyPattern}\\.invalid$`, name: "copy" } },
   };
@@ -26,8 +47,8 @@ export function ruleRoutes(copies: string) {
   return {
     requests: [{ match: [isFetch], handle: [serve] }, claimsRoute()],
     responses: [
-      onHeader("Portal-Files", { match: [isCopy], handle: [serve] }),
-      onHeader("Portal-Compress", { handle: [unmark, { handler: "copy_response" }] }),
+      onHeader("Portal-Files", { match: [isCopy], handle: [serve] }, edition),
+      onHeader("Portal-Compress", { handle: [unmark, { handler: "copy_response" }] }, edition),
     ],
     // At the start of an HTTP/1.1 response, Go's server discards 256 KiB of the unread request,
     // unless that response closes the connection.
@@ -39,7 +60,7 @@ export function ruleRoutes(copies: string) {
   };
 }
 
-function fileRoutes(root: string): object[] {
+function fileRoutes(root: string, edition: Edition): object[] {
   const files = { handler: "file_server", root };
   const filesOrNext = { ...files, pass_thru: true };
   const rewrite = (uri: string) => ({ handler: "rewrite", uri });
@@ -50,6 +71,14 @@ function fileRoutes(root: string): object[] {
     status_code: 405,
     headers: { Allow: ["GET, HEAD"] },
   };
+  const notFound = [
+    {
+      ...headers({ deferred: true, delete: ["Etag", "Last-Modified", "Accept-Ranges"] }),
+      request: { delete: conditionalHeaders },
+    },
+    rewrite(notFoundPath),
+    { ...files, status_code: 404 },
+  ];
   return [
     { match: [{ not: [{ method: ["GET", "HEAD"] }] }], handle: [refuse] },
     { handle: [headers({ set: { "Cache-Control": ["no-cache"] } }), ...keepQuery(), filesOrNext] },
@@ -57,7 +86,7 @@ function fileRoutes(root: string): object[] {
       match: isPage,
       handle: [rewrite("{http.request.uri.path}.html"), filesOrNext, rewrite(fallbackPath)],
     },
-    { handle: [files] },
+    { handle: edition === "current" ? [filesOrNext, ...notFound] : [files] },
   ];
 }
 
@@ -82,7 +111,7 @@ function claimsRoute(): object {
 }
 
 /** Handles the responses that have `header` with `route`, and compresses the result on request. */
-function onHeader(header: string, route: object): object {
+function onHeader(header: string, route: object, edition: Edition): object {
   // Caddy 2.6 keeps a strong ETag, with which a client could resume a compressed download with
   // uncompressed bytes. Later versions add a suffix, which the app would not recognize.
   const Etag = [{ search_regexp: '^"(.*?)(-gzip)?"$', replace: 'W/"$1"' }];
@@ -98,7 +127,10 @@ function onHeader(header: string, route: object): object {
     { ...responseHas("Etag", '^"'), not: [{ not: [responseHas("Content-Type", "json")] }] },
   ];
   const handle = [weaken, { handler: "encode", encodings: { gzip: {} }, match }];
-  const compress = { match: [{ ...responseHas("Portal-Compress"), not }], handle };
+  const isComplete = { ...responseHas("Portal-Compress"), not };
+  const isSafe = { vars_regexp: abortsCutResponses, not };
+  const mayBePartial = edition === "current" && header === "Portal-Compress";
+  const compress = { match: mayBePartial ? [isComplete, isSafe] : [isComplete], handle };
   return { match: { headers: { [header]: [] } }, routes: [compress, route] };
 }
 

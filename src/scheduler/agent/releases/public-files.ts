@@ -15,7 +15,7 @@ import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
 import type { Owner } from "../../../io/disk/untrusted-tree.ts";
 import { artifactLimits } from "../../shared/model/artifact.ts";
 import { isCommandSlot } from "../../shared/model/names.ts";
-import { fallbackPath, type Site } from "../../shared/model/site.ts";
+import { fallbackPath, notFoundPath, type Site } from "../../shared/model/site.ts";
 import type { ReleaseSystem } from "../kept-data/release-system.ts";
 import type { ReleaseFiles } from "./release-files.ts";
 import type { ReleaseUser } from "./release-users.ts";
@@ -126,9 +126,9 @@ async function copyFiles(
       throw new Error(`cannot serve the static directory ${directory}: ${errorText(cause)}`);
     }
   }
-  if (!site.fallback) return;
-  const stats = await disk.statEntry(join(copy, site.fallback));
-  if (!stats?.isFile())
+  const [page, target] = site.fallback ? [site.fallback, fallbackPath] : ["404.html", notFoundPath];
+  const stats = await disk.statEntry(join(copy, page));
+  if (stats?.isFile()) await disk.copyEntry(join(copy, page), stats, join(copy, target), agent);
+  else if (site.fallback)
     throw new Error(`the fallback ${site.fallback} is not among the static files`);
-  await disk.copyEntry(join(copy, site.fallback), stats, join(copy, fallbackPath), agent);
 }
