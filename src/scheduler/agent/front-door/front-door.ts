@@ -13,7 +13,7 @@ import type { HostPort } from "../../../base/text/address.ts";
 import { allowTraversal } from "../../../io/disk/directory-access.ts";
 import type { OwnedDomain } from "../../shared/model/domain-owners.ts";
 import { type ListenerRecord, placeholderRecord } from "../../shared/model/endpoint-records.ts";
-import { hasRules, issuerWorker } from "../../shared/model/site.ts";
+import { issuerWorker } from "../../shared/model/site.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";
 import { Companion, type CompanionDependencies } from "../companion/companion.ts";
 import type {
@@ -29,8 +29,6 @@ import {
   type CaddyConfig,
   caddyConfig,
   isLocalName,
-  type Level,
-  levels,
   portSuffix,
   tlsHostsOf,
 } from "./caddy-config.ts";
@@ -39,6 +37,7 @@ import { CaddyStorage } from "./caddy-storage.ts";
 import { checkCertificates } from "./check-certificates.ts";
 import { DoorGroup } from "./door-group.ts";
 import { asSeenByCaddy, type FrontDoorOptions } from "./front-door-options.ts";
+import { ReloadPolicy } from "./reload-policy.ts";
 
 export interface FrontDoorDependencies
   extends AddressTableDependencies,
@@ -63,6 +62,7 @@ export class FrontDoor implements Addresses {
   readonly #dependencies: FrontDoorDependencies;
   readonly #forwarder: Addresses;
   readonly #admin: CaddyAdmin;
+  readonly #reloads: ReloadPolicy;
   readonly #caddy: Companion<CaddyConfig>;
   readonly #domains = new ServedDomains();
   /** The forwarder's reports by worker. */
@@ -71,7 +71,6 @@ export class FrontDoor implements Addresses {
   #states = new Map<string, Pick<AddressReport, "error" | "warning" | "expiresAt">>();
   #recheckAtMs = 0;
   #loadedAtMs = 0;
-  #needsRules = false;
   /** The message of the last attempt's failure, or "". */
   #failure = "";
   /** Exists if other machines can reach this one. */
@@ -85,6 +84,7 @@ export class FrontDoor implements Addresses {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#admin = new CaddyAdmin(options.adminSocket);
+    this.#reloads = new ReloadPolicy(options, { ...dependencies, admin: this.#admin });
     const names = { name: "caddy", title: "Caddy", dataFolder: options.dataFolder };
     const probe = () => this.#admin.config();
     const prepare = () =>
@@ -101,7 +101,7 @@ export class FrontDoor implements Addresses {
 
   update(routes: readonly Route[]): void {
     this.#domains.update(routes);
-    this.#needsRules ||= routes.some(({ record }) => hasRules(record?.site));
+    for (const { record } of routes) this.#reloads.noteSite(record?.site);
     this.#forwarder.update(routes);
     this.#running ??= this.#run();
     if (this.#domains.claims.some(({ address }) => !this.#states.has(address))) this.#wakeup.set();
@@ -209,13 +209,7 @@ export class FrontDoor implements Addresses {
     if (!options.program)
       await Promise.all([options.dataFolder, dirname(options.siteSocket)].map(allowTraversal));
     const group = this.#group;
-    const isLoaded = (level: Level) =>
-      [true, false].some((canDelay) =>
-        isDeepStrictEqual(running, caddyConfig(options, tlsHostsOf(running), canDelay, level)),
-      );
-    // An upgrade of Portal alone does not cause a reload, and the issuer needs none to be joined.
-    const needed = group?.isFollower ? "shared" : this.#needsRules ? "rules" : "basic";
-    const isEnough = levels.slice(levels.indexOf(needed)).some(isLoaded);
+    const isEnough = !(await this.#reloads.needsReload(running, group?.isFollower ?? false));
     if (hasNames && isEnough && !group?.certificates.needsReload) return;
     const hosts = tlsHosts(domains);
     const mayBind = await this.#requireFreePort("http", running);
@@ -229,6 +223,7 @@ export class FrontDoor implements Addresses {
       throw mayBind ? error : new Error(`${errorText(error)}; ${remedy}`);
     });
     if (group) group.certificates.needsReload = false;
+    this.#reloads.noteLoaded();
     this.#loadedAtMs = this.#dependencies.clock.now();
     this.#dependencies.log.info("configured the front door");
   }
@@ -267,7 +262,12 @@ export class FrontDoor implements Addresses {
     if (nowMs < this.#recheckAtMs && !isIssuing && domains.every(isKnown)) return;
     this.#recheckAtMs = nowMs + certificatePollMs;
     const found = await checkCertificates(tlsHosts(domains), this.#options, this.#dependencies);
-    this.#states = new Map(domains.map(({ host, address }) => [address, found.get(host) ?? {}]));
+    this.#reloads.noteCertificates(found);
+    this.#states.clear();
+    for (const { host, address } of domains) {
+      const { failedAt: _, ...state } = found.get(host) ?? {};
+      this.#states.set(address, state);
+    }
   }
 
   #report(worker: string): void {
