@@ -186,8 +186,7 @@ export class SiteRequest {
     // A cookie would keep shared caches from storing the response.
     if (this.#cookie && !/public|s-maxage|max-age=[1-9]/i.test(headerOf(response, "cache-control")))
       text += `Set-Cookie: ${this.#cookie}${this.#visitor.scheme === "https" ? "; Secure" : ""}\r\n`;
-    if (this.#mayCompress && completeBytes(length, rest) >= minCompressedBytes)
-      text += "Portal-Compress: 1\r\n";
+    if (this.#mayCompress) text += compressLine(length, rest);
     if (this.#isFromCaddy && isEarly && response.status < 400) text += "Portal-Early: 1\r\n";
     // With chunks, the client can tell a complete body from a truncated one.
     this.#addsChunks = isHttp11 && length === Infinity;
@@ -269,6 +268,13 @@ function lengthLine(length: Head["length"]): string {
 function connectionLine(request: Head | undefined, keepsOpen: boolean): string {
   if (!keepsOpen) return "Connection: close\r\n";
   return request?.isHttp11 ? "" : "Connection: keep-alive\r\n";
+}
+
+/** Asks Caddy to compress the body. front-door/rule-routes.ts explains the two values. */
+function compressLine(length: number | "chunked", rest: Buffer): string {
+  const bytes = completeBytes(length, rest);
+  if (bytes < minCompressedBytes) return "";
+  return rest.length >= bytes ? "Portal-Compress: 1\r\n" : "Portal-Compress: <partial>\r\n";
 }
 
 /** Returns the size of a body, or 0 if it may be a stream. Caddy 2.6 does not flush its encoder. */
