@@ -19,6 +19,8 @@ import { retry, until } from "../../support/until.mjs";
 import { host, startTestbed } from "./testbed.mjs";
 
 const page = "<p>Some text that is long enough to compress.</p>\n".repeat(100);
+/** This is more than the forwarder reads at once. */
+const half = page.repeat(100);
 const gzip = { "Accept-Encoding": "gzip" };
 
 /** Answers with the response headers that the query names. */
@@ -31,6 +33,12 @@ const app = http.createServer((request, response) => {
   }
   const headers = { "Content-Type": "text/html", ETag: '"1"', ...Object.fromEntries(searchParams) };
   if (pathname === "/stream") return response.writeHead(200, headers).write(page);
+  if (pathname === "/halves" || pathname === "/cut") {
+    response.writeHead(200, { ...headers, "Content-Length": 2 * half.length });
+    return response.write(half, () =>
+      pathname === "/cut" ? response.socket.end() : response.end(half),
+    );
+  }
   if (pathname === "/chunked") return response.writeHead(200, headers).end(page);
   if (request.headers["if-none-match"]?.endsWith('"1"')) return response.writeHead(304).end();
   const body = headers["Content-Encoding"] ? gzipSync(page) : page;
@@ -40,6 +48,7 @@ const app = http.createServer((request, response) => {
 
 let testbed;
 let machine;
+const isNewCaddy = () => machine.admin.canDelayClose();
 
 beforeAll(async () => {
   testbed = await startTestbed(app);
@@ -92,6 +101,13 @@ describe("compression", () => {
     assert.equal(head.headers["content-length"], String(page.length));
   });
 
+  test("a download that is cut off fails", () => assert.rejects(get("/cut", gzip)));
+
+  test("a large body is compressed only by a Caddy that would report a cut", async () => {
+    const { body, isCompressed } = await get("/halves", gzip);
+    assert.deepEqual([body.length, isCompressed], [2 * half.length, await isNewCaddy()]);
+  });
+
   test("an app that responds during an upload receives all of it", async () => {
     const body = page.repeat(1_000);
     for (let round = 0; round < 5; round++)
@@ -112,7 +128,7 @@ describe("compression", () => {
 describe("static files", () => {
   const { set, get, post } = siteOn("files");
   const spa = { static: { "/": "dist" }, fallback: "/index.html", compress: true };
-  const version = (n) => ({ "dist/index.html": `${n}${page}`, [`dist/${n}.js`]: "script" });
+  const version = (n) => ({ "dist/index.html": `${n}${page}`, [`dist/${n}.js`]: half });
   const odd = "a b{env.HOME}*%.txt";
 
   test("a static site has pages, ranges, ETags and a fallback", async () => {
@@ -172,10 +188,47 @@ describe("static files", () => {
       host: "192.0.2.1",
       filesAt: machine.options.http,
     });
-    const { body, isCompressed, headers } = await remote.get("/orders/7", gzip);
-    assert.deepEqual([body, isCompressed], [`2${page}`, true]);
+    const { body, headers } = await remote.get("/orders/7", gzip);
+    assert.equal(body, `2${page}`);
+    assert.equal((await remote.get("/2.js", gzip)).isCompressed, await isNewCaddy());
     assert.equal((await remote.get("/orders/7", { "If-None-Match": headers.etag })).status, 304);
     assert.equal((await remote.get("/missing.js")).status, 404);
+  });
+
+  test("404.html answers with status 404 on every machine, unless there is a fallback", async () => {
+    const site = { static: { "/": "dist" }, compress: true };
+    const files = { ...version(4), "dist/404.html": page, "dist/a/b.html": "b" };
+    const record = await publish(machine, site, 4, files);
+    const other = testbed.open("five", { address: "127.0.0.3" });
+    const remote = siteOn("files", () => other);
+    await set(site, record);
+    await remote.set(site, {
+      ...record,
+      machine: "there",
+      host: "127.0.0.9",
+      filesAt: machine.options.http,
+    });
+    for (const ask of [get, remote.get]) {
+      for (const path of ["/missing", "/missing.js?a", "/a/", "/index.html/x"])
+        for (const sent of [
+          gzip,
+          { Range: "bytes=0-9" },
+          { "If-None-Match": "*" },
+          { "If-Match": '"other"' },
+          { "If-Modified-Since": "Fri, 01 Jan 2100 00:00:00 GMT" },
+          { "If-Unmodified-Since": "Sat, 01 Jan 2000 00:00:00 GMT" },
+        ]) {
+          const { status, body, headers } = await ask(path, sent);
+          assert.deepEqual([status, body === page, headers.etag], [404, true, undefined], path);
+          assert.match(headers["content-type"], /^text\/html/);
+        }
+      const { status, headers } = await ask("/missing", gzip, { method: "HEAD" });
+      assert.deepEqual([status, headers["content-length"]], [404, String(page.length)]);
+      assert.equal((await ask("/a/b")).body, "b");
+    }
+    await set(spa, await publish(machine, spa, 5, files));
+    const { status, body } = await get("/missing");
+    assert.deepEqual([status, body], [200, `4${page}`]);
   });
 
   test("a static directory stands beside a process, which cannot name files", async () => {
@@ -226,6 +279,21 @@ describe("proxies and maintenance", () => {
 });
 
 test("no setting has caused a reload", () => assert.equal(machine.reloads, 2));
+
+test("the configuration of 0.4.0 hides no cut, and is replaced for a 404 page", async () => {
+  const old = testbed.open("six", { address: "127.0.0.4" });
+  const { set, get } = siteOn("files", () => old);
+  await set({ compress: true });
+  await old.admin.load(caddyConfig(asSeenByCaddy(old.options), [], false, "rules", "0.4.0"));
+  await old.restartAgent();
+  await old.reports("files");
+  assert.equal(old.reloads > 1, await isNewCaddy());
+  assert.equal((await get("/halves", gzip)).isCompressed, await isNewCaddy());
+  await assert.rejects(get("/cut", gzip));
+  const site = { static: { "/": "dist" } };
+  await set(site, await publish(old, site, 1, { "dist/404.html": "gone" }));
+  await retry(async () => assert.equal((await get("/missing")).body, "gone"));
+});
 
 test("a name with a certificate redirects, and keeps the path and query", async () => {
   const site = { domains: ["bare.example"], redirects: ["www.bare.example"] };

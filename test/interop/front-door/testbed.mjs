@@ -85,8 +85,13 @@ class Machine {
     void this.#table.listenForDomains();
   }
 
-  async restartAgent() {
+  /** Caddy keeps running. */
+  async stopAgent() {
     await this.#door?.close(true);
+  }
+
+  async restartAgent() {
+    await this.stopAgent();
     this.#reports.clear();
     const info = (line) => {
       if (line.startsWith("configured")) this.reloads++;

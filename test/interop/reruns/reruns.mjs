@@ -50,6 +50,7 @@ export const reruns = {
   ...(process.env.PORTAL_TEST_LENGTH === "long" && {
     "interop-release:caddy": {
       include: existing([
+        "test/interop/front-door/authority-outage.test.mjs",
         "test/interop/front-door/serving.test.mjs",
         "test/interop/front-door/shared-certificates.test.mjs",
         "test/interop/front-door/site-settings.test.mjs",
