@@ -17,7 +17,7 @@ import { fetchInvitation } from "./cluster/invitation.ts";
 import { lostQuorumHint, refuseDuringRecovery } from "./cluster/lost-quorum.ts";
 import { joinFileSteps, planEnrolment } from "./cluster/plan-enrolment.ts";
 import type { ClusterDependencies } from "./cluster/roster.ts";
-import { findFrontDoorProblem } from "./front-door-check.ts";
+import { caddyVersionWarnings, findFrontDoorProblem } from "./front-door-check.ts";
 import {
   accounts,
   frontDoorSocket,
@@ -134,6 +134,7 @@ export async function planSetup(
   const warnings = [...(await missingPrograms(host)), ...context.warnings];
   if (enrolment?.lacksQuorum)
     warnings.push(`The store does not answer. If it has no quorum, ${lostQuorumHint}.`);
+  if (hasCaddy) warnings.push(...(await caddyVersionWarnings(host)));
   const caddy = await readUnit(host, "caddy");
   if (caddy.isActive || caddy.isEnabled) {
     if (await isCaddyUnconfigured(host, caddy))

@@ -54,6 +54,7 @@ export class MemoryHost implements Host {
     }
     if (action === "dpkg-query")
       return ` /etc/caddy/Caddyfile ${createHash("md5").update("welcome").digest("hex")}`;
+    if (action === "caddy") return "v2.11.2";
     if (action === "show") return this.#show(name);
     if (action === "test") return this.files.has(name) ? "" : Promise.reject(new Error("missing"));
     this.change();
