@@ -41,6 +41,7 @@ import { hasProcesses, isApp } from "../../shared/model/processes.ts";
 import type { WorkerRecord } from "../../shared/model/records.ts";
 import { type DeploySettings, planDeploy } from "./deploy-settings.ts";
 import { findLeftBehind } from "./left-behind.ts";
+import { findOldValues } from "./old-values.ts";
 
 export interface DeployRequest {
   readonly name: string;
@@ -109,6 +110,7 @@ export async function deploy(
   await observer.onCommit(changed, summaryOf(changed, artifact, stored));
   const changes = { code: true, secrets: Object.keys(values) };
   for (const line of await findLeftBehind(store, changed.record.spec, changes)) observer.note(line);
+  for (const line of await findOldValues(store, changed, history)) observer.note(line);
 
   // Wait for the outcome, and for the rollback if there is one.
   await awaitOutcome(author, changed, observer);

@@ -3,6 +3,11 @@
 //
 // The commit belongs to a generation, and a rollback restores it. The exclusions belong to the
 // worker, so that a rollback does not make the next deploy upload a secret.
+//
+// A rebuild packs the code with a random id, which gives the same files another checksum. Agents and
+// planners of every release then treat it as new code: they build it beside the serving release, and
+// can roll it back. The id belongs to the worker as well, and later deploys repeat it. A deploy of
+// unchanged files would otherwise return to the earlier build.
 
 import { isDeepStrictEqual } from "node:util";
 import type { GitCommit } from "../model/artifact.ts";
@@ -15,6 +20,12 @@ import { type Change, putJson, type Store } from "../store/store.ts";
 export interface CodeSource {
   readonly exclude: string[];
   readonly commit: GitCommit | undefined;
+  readonly rebuildId?: string | undefined;
+}
+
+/** Returns the fields of the worker's record that later deploys need. */
+export function sourceNotes({ exclude, rebuildId }: CodeSource) {
+  return { exclude, ...(rebuildId && { rebuildId }) };
 }
 
 /** Returns the commit of the worker's current generation, if `spec` has the same code. */
