@@ -8,6 +8,7 @@ import {
   type DeployRequest,
   deploy as deployWorker,
 } from "../../scheduler/commands/deploy/deploy.ts";
+import { importableFor } from "../../scheduler/commands/deploy/importable-secrets.ts";
 import { readLocalArtifact } from "../../scheduler/commands/local-code/local-artifact.ts";
 import { hasKeptData } from "../../scheduler/commands/workers/app-remains.ts";
 import { prepareSecrets } from "../../scheduler/shared/changes/import-secrets.ts";
@@ -49,7 +50,7 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
     const observer = printingObserver(run, author, { ...flags, wait: flags.wait ?? true });
     const request: DeployRequest = {
       name,
-      secrets: change.secretValues,
+      secrets: await importableFor(author.store, name, change.secretValues, observer.note),
       settings: { edit: (spec, secrets, running) => change.apply(spec, secrets, running).spec },
       async readCode(current) {
         if ((!current || isPlaceholder(current.spec)) && command.length === 0) {

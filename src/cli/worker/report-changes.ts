@@ -3,6 +3,7 @@
 
 import type { DeployObserver } from "../../scheduler/commands/deploy/deploy.ts";
 import { findLeftBehind } from "../../scheduler/commands/deploy/left-behind.ts";
+import { findOldValues } from "../../scheduler/commands/deploy/old-values.ts";
 import type { AwaitedChange } from "../../scheduler/commands/view/change-outcome.ts";
 import { secretWarnings } from "../../scheduler/commands/view/visible-changes.ts";
 import { workerView } from "../../scheduler/commands/view/worker-view.ts";
@@ -44,6 +45,7 @@ export async function reportChanges(
 ): Promise<void> {
   for (const [changed, done] of changes) await announce(run, changed, done);
   const all = changes.map(([changed]) => changed);
+  for (const changed of all) await noteOldValues(run, author, changed);
   await waitIfRequested(run, author, all, flags);
   await printViews(run, author, all);
 }
@@ -74,6 +76,12 @@ export async function noteLeftBehind(
   const code = before.artifact?.sha256 !== spec.artifact?.sha256;
   const secrets = [...new Set([...given, ...changedSecrets(before, spec)])];
   for (const line of await findLeftBehind(store, spec, { code, secrets }))
+    cli.note(spellQuotedCommands(line, cli.name));
+}
+
+/** Names the build and the other parts of the worker that have not received a changed value. */
+export async function noteOldValues({ cli }: CommandRun, { store }: Author, changed: Changed) {
+  for (const line of await findOldValues(store, changed))
     cli.note(spellQuotedCommands(line, cli.name));
 }
 

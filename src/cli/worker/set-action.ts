@@ -5,6 +5,7 @@ import { parse } from "yaml";
 import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import { createRequestSchema } from "../../scheduler/commands/api/worker-requests.ts";
+import { importableFor } from "../../scheduler/commands/deploy/importable-secrets.ts";
 import type { Fields, Variables } from "../../scheduler/commands/import/draft.ts";
 import { editWorker } from "../../scheduler/commands/workers/roll-back.ts";
 import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.ts";
@@ -71,7 +72,9 @@ export async function set(run: CommandRun, all: string[], flags: SetFlags): Prom
   const change = await parseSpecChange(run, name, { origin: "set", pairs, command }, flags);
   if (change.isEmpty) throw new UsageError("no changes were specified", example);
   await withAuthor(run, async (author) => {
-    const { secrets, save } = await prepareSecrets(author.store, name, change.secretValues);
+    const note = (line: string) => run.cli.note(line);
+    const values = await importableFor(author.store, name, change.secretValues, note);
+    const { secrets, save } = await prepareSecrets(author.store, name, values);
     if (flags.secretFile) {
       const found = await findWorker(author.store, name);
       if (!found) throw noSuchWorker(name);

@@ -27,6 +27,8 @@ export interface PackOptions extends ArchiveLimits {
   readonly onFile?: (path: string) => void;
   /** Patterns of entries to omit. See `compilePattern`. */
   readonly exclude?: readonly string[];
+  /** A comment in the archive's global header. It changes the checksum, but none of the files. */
+  readonly comment?: string | undefined;
 }
 
 const blockBytes = 512;
@@ -39,6 +41,7 @@ export async function* tarDirectory(
   directory: string,
   options: PackOptions,
 ): AsyncGenerator<Buffer> {
+  if (options.comment) yield new Pax({ comment: options.comment }, true).encode();
   yield* inBatches(new DirectoryWalk(await realpath(directory), options).blocks());
 }
 

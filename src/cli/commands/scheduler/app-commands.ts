@@ -32,6 +32,7 @@ export function deployCommand(cli: Cli, program: Command): Command {
   });
   return addChangeFlags(command)
     .option("--domain <name>", "domain of a copy with another --app; repeatable", domains)
+    .option("--rebuild", "build a new release with the current variables, even from unchanged code")
     .option("--replace", "take over existing workers even if the file lacks their settings")
     .option("--reuse-data", "let a new app use the kept data of a deleted one with its name");
 }

@@ -39,6 +39,7 @@ export interface LocalArtifactOptions {
   readonly exclude: readonly string[];
   /** The exclusions of earlier deploys. They do not apply to an archive. */
   readonly remembered?: readonly string[];
+  readonly rebuildId?: CodeSource["rebuildId"];
 }
 
 export interface LocalArtifactDependencies {
@@ -138,7 +139,7 @@ async function readDirectory(
   { store, note, omitsSecretFiles }: LocalArtifactDependencies,
 ): Promise<LocalArtifact> {
   const { packDirectory, tarDirectory } = await import("../../../io/archive/pack-directory.ts");
-  const { remembered = [] } = options;
+  const { remembered = [], rebuildId } = options;
   const exclude = [...new Set([...remembered, ...options.exclude])];
   const implied = remembered.filter((pattern) => !options.exclude.includes(pattern));
   if (implied.length > 0) note(`Still excluding ${listOf(implied)} (undo with --drop-exclude).`);
@@ -151,6 +152,7 @@ async function readDirectory(
     ...artifactLimits,
     maxPackedBytes: artifactLimits.maxStoredBytes,
     exclude: [...alwaysExcluded, ...exclude],
+    comment: rebuildId,
     onFile: (file: string) => files.push(file),
   };
   let local: LocalArtifact;
@@ -172,7 +174,7 @@ async function readDirectory(
       `Warning: the upload includes files that look secret: ${listOf(secrets)}. Anyone who can read the stored code can read them. Omit them with --exclude or artifact.exclude, and use the worker's \`secrets\` instead.`,
     );
   }
-  return { ...local, source: { exclude, commit } };
+  return { ...local, source: { exclude, commit, rebuildId } };
 }
 
 function wholeArchive(archive: Buffer, store: Store): LocalArtifact {

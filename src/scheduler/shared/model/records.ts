@@ -43,6 +43,8 @@ export const workerRecordSchema = z.object({
   hasSharedCode: z.boolean().optional(),
   /** The patterns that the next deploy of a directory omits. */
   exclude: z.array(z.string()).optional(),
+  /** The id of the last `portal deploy --rebuild`. See changes/code-source.ts. */
+  rebuildId: z.string().max(64).optional(),
   derived: derivedSchema.optional(),
   changedAt: timeSchema,
   changedBy: z.string(),
