@@ -1,5 +1,6 @@
 // Implements `portal deploy` and `portal rollback`.
 
+import { randomUUID } from "node:crypto";
 import { dirname } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import type { CreateRequest } from "../../scheduler/commands/api/worker-requests.ts";
@@ -8,6 +9,7 @@ import { type AppFile, parseAppFile } from "../../scheduler/commands/app-file/ap
 import {
   awaitOutcome,
   type DeployObserver,
+  type DeployRequest,
   deploy as deployWorker,
 } from "../../scheduler/commands/deploy/deploy.ts";
 import { readLocalArtifact } from "../../scheduler/commands/local-code/local-artifact.ts";
@@ -29,6 +31,7 @@ import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import {
   noteLeftBehind,
+  noteOldValues,
   printingObserver,
   printViews,
   type WaitFlags,
@@ -47,6 +50,7 @@ import {
 
 interface DeployFlags extends AppFlags, WaitFlags {
   readonly domain?: string[];
+  readonly rebuild?: boolean;
   readonly replace?: boolean;
   readonly reuseData?: boolean;
 }
@@ -70,10 +74,13 @@ export async function deploy(run: CommandRun, words: string[], flags: DeployFlag
   await withAuthor(run, async (author) => {
     const { store } = author;
     const observer = appObserver(run, author, flags);
-    const readCode = () =>
+    const readCode: DeployRequest["readCode"] = (current) =>
       readLocalArtifact(
         dirname(path),
-        { exclude: [".env", ...file.exclude] },
+        {
+          exclude: [".env", ...file.exclude],
+          rebuildId: flags.rebuild ? randomUUID() : current?.rebuildId,
+        },
         { store, note: observer.note, omitsSecretFiles: true },
       );
     const replace = async (record: { spec: WorkerSpec } | undefined) => {
@@ -130,6 +137,7 @@ export async function finishChange(
   const observer = appObserver(run, author, flags);
   await observer.onCommit(changed, summary);
   await noteLeftBehind(run, author, changed);
+  await noteOldValues(run, author, changed);
   const { stopped, spec } = changed.record;
   if (changed.isNew && (!stopped || hasProcesses(spec)))
     await awaitOutcome(author, changed, observer);

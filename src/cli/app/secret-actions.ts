@@ -3,6 +3,8 @@
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { createRequestSchema } from "../../scheduler/commands/api/worker-requests.ts";
+import { parseAppFile } from "../../scheduler/commands/app-file/app-file.ts";
+import { importableSecrets } from "../../scheduler/commands/deploy/importable-secrets.ts";
 import type { Variables } from "../../scheduler/commands/import/draft.ts";
 import { editWorker } from "../../scheduler/commands/workers/roll-back.ts";
 import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.ts";
@@ -28,7 +30,7 @@ import { askSecret } from "../terminal/ask-password.ts";
 import { printViews, type WaitFlags } from "../worker/report-changes.ts";
 import { onlyName, withAuthor } from "../worker/scheduler-run.ts";
 import { readEnvFiles, readFileWith } from "../worker/spec-file.ts";
-import { type AppFlags, appNameOf, findFileOf, rejectArguments } from "./find-app.ts";
+import { type AppFlags, appNameOf, findAppFile, findFileOf, rejectArguments } from "./find-app.ts";
 import { finishChange } from "./release-actions.ts";
 
 type Flags = AppFlags & WaitFlags & { readonly create?: boolean };
@@ -53,11 +55,14 @@ export async function set(run: CommandRun, words: string[], flags: Flags): Promi
 
 export async function importFile(run: CommandRun, words: string[], flags: Flags): Promise<void> {
   const file = onlyName(words, "file", "portal secrets import .env");
-  const { PORT, ...values } = await readEnvFiles([file], run.cli);
-  if (PORT !== undefined) run.cli.note(`${file}: ignored: PORT, which Portal assigns`);
-  if (Object.keys(values).length === 0)
+  const all = await readEnvFiles([file], run.cli);
+  if (Object.keys(all).length === 0)
     throw new UsageError(`${file} has no NAME=value lines to import`);
-  await changeSecrets(run, await appNameOf(run, flags), values, [], flags);
+  const app = await appNameOf(run, flags);
+  const settings = await readSettings(run, app, flags);
+  const values = importableSecrets(all, settings, (line) => run.cli.note(`${file}: ${line}`));
+  if (Object.keys(values).length === 0) return run.cli.note(`${file} has nothing else to import.`);
+  await changeSecrets(run, app, values, [], flags);
 }
 
 export async function unset(run: CommandRun, names: string[], flags: Flags): Promise<void> {
@@ -86,6 +91,24 @@ export async function list(run: CommandRun, words: string[], flags: AppFlags): P
     await run.printText(
       reverted.includes(name) ? `${name} (a rollback has restored its earlier value)` : name,
     );
+}
+
+/**
+ * Returns the settings of the app's next deploy. They are in its portal.yaml, or in that of the app
+ * of which it will be a copy. Without a valid file, the deployed settings stand in for them.
+ */
+async function readSettings(run: CommandRun, app: string, flags: AppFlags) {
+  const deployed = (await withAuthor(run, ({ store }) => findWorker(store, app)))?.record.spec;
+  const isNew = !deployed || isPlaceholder(deployed);
+  const path = isNew ? findAppFile(flags) : (await findFileOf(run, app, flags))?.path;
+  if (path === undefined) return deployed;
+  try {
+    return (await readFileWith(path, run.cli.io, (text) => parseAppFile(text, path, app))).spec;
+  } catch (error) {
+    // A mistake in the file must not block the replacement of a live app's secrets.
+    if (isNew) throw error;
+    return deployed;
+  }
 }
 
 /** Prompts on a terminal. Otherwise one value is the whole input, and several have a line each. */

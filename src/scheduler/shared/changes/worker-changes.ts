@@ -31,7 +31,7 @@ import { recordsUnder } from "../store/record.ts";
 import { type Change, maxCommitSteps, putJson, type Store } from "../store/store.ts";
 import { belongsToApp, checkProcesses, keptBy, requireOwnSpec } from "./check-app.ts";
 import { checkAddressIsFree } from "./check-ports.ts";
-import { type CodeSource, inheritedCommit, relabelGeneration } from "./code-source.ts";
+import { type CodeSource, inheritedCommit, relabelGeneration, sourceNotes } from "./code-source.ts";
 import { expectWorker, type FoundWorker, findWorker } from "./find-worker.ts";
 import { isImportedSecret, refuseSecretsAsVariables } from "./import-secrets.ts";
 
@@ -125,7 +125,7 @@ export async function createWorker(
       hasSharedCode: pin.isShared,
       generation,
       stopped,
-      ...(source && { exclude: source.exclude }),
+      ...(source && sourceNotes(source)),
       changedAt: at,
       changedBy: author.by,
     };
@@ -258,7 +258,7 @@ export async function change(
     const revertedSecrets = before.revertedSecrets?.filter(
       (it) => spec.secrets[it] === before.spec.secrets[it] && !next.givenSecrets?.includes(it),
     );
-    const notes = { ...(source && { exclude: source.exclude }), revertedSecrets };
+    const notes = { ...(source && sourceNotes(source)), revertedSecrets };
     const changes = startsGeneration
       ? []
       : await relabelGeneration(author.store, before, source?.commit);
