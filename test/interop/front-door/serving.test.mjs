@@ -100,7 +100,13 @@ describe("HTTP", () => {
     assert.doesNotMatch(await text(response), /secret/i);
     assert.deepEqual(hints, [[103, "</a.css>; rel=preload"]]);
     assert.deepEqual([response.headers["x-hop"], response.trailers], [undefined, { sum: "7" }]);
-    assert.match(response.headers["set-cookie"][0], /; Secure$/);
+  });
+
+  test("a site with two instances sets a secure cookie", async () => {
+    await machine.set("shop", "shop.example", {}, "second");
+    const { headers } = await get(https, secure);
+    await machine.set("shop", undefined, {}, "second");
+    assert.match(headers["set-cookie"][0], /; Secure$/);
   });
 
   test("an early 413 reaches the client, whether the body is buffered or not", async () => {

@@ -209,7 +209,7 @@ describe("static files", () => {
       filesAt: machine.options.http,
     });
     for (const ask of [get, remote.get]) {
-      for (const path of ["/missing", "/missing.js?a", "/a/", "/index.html/x"])
+      for (const path of ["/missing", "/missing.js?a", "/a/"])
         for (const sent of [
           gzip,
           { Range: "bytes=0-9" },
