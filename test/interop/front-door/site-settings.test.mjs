@@ -19,8 +19,8 @@ import { retry, until } from "../../support/until.mjs";
 import { host, startTestbed } from "./testbed.mjs";
 
 const page = "<p>Some text that is long enough to compress.</p>\n".repeat(100);
-/** This is more than the forwarder reads at once. */
-const half = page.repeat(100);
+/** This is more than the forwarder holds. */
+const half = page.repeat(900);
 const gzip = { "Accept-Encoding": "gzip" };
 
 /** Answers with the response headers that the query names. */

@@ -14,8 +14,8 @@
 // crashes instances does not crash all of them.
 //
 // Slow clients. A site holds a request until its body is complete (`SiteRequest.hold`), and a
-// response is read ahead of a slow client. No byte of a response is ever delayed. Both depend only
-// on the settings and on the message itself, and never on earlier exchanges.
+// response is read ahead of a slow client. Both depend only on the settings and on the message
+// itself. A response of unknown length, which may be a stream, is never delayed.
 //
 // Every event updates the state and then calls `#advance`, which derives all further actions from
 // it. An ordinary request thus needs neither a promise nor a timer.
@@ -24,6 +24,7 @@ import type { Connection, ConnectionHandler } from "../../../io/net/network.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { BackendPool, ConnectOptions, InstanceRef, Upstream } from "./backend-pool.ts";
 import { HeldChunks } from "./held-chunks.ts";
+import { HeldResponse } from "./held-response.ts";
 import { type Head, isPersistent, MessageReader, safeMethods } from "./message-reader.ts";
 import { causes, type Failure, failures } from "./request-failures.ts";
 import type { RequestTrace } from "./request-trace.ts";
@@ -69,6 +70,7 @@ export class ForwardedConnection {
   #response: Head | undefined;
   #site: SiteRequest | undefined;
   #trace: RequestTrace | undefined;
+  #heldResponse: HeldResponse | undefined;
   #heldChunks: HeldChunks | undefined;
   /** The current request in Latin-1, or undefined if it must not be sent again. */
   #repeatable: string | undefined = "";
@@ -325,6 +327,7 @@ export class ForwardedConnection {
       else if (part) this.#site?.relay(part, this.#toClient);
       if (this.#trace && part instanceof Buffer) this.#trace.bytes += part.length;
       if (this.#phase === "responding" && reader.isBetween) this.#phase = "answered";
+      if (this.#phase === "answered") this.#releaseResponse();
     }
     this.#advance();
   }
@@ -356,9 +359,27 @@ export class ForwardedConnection {
       const mayKeep = this.#isRequestSent && !this.#endsWhenIdle;
       this.#keepsClient &&= mayKeep && (isHttp11 || Number.isFinite(length));
       const state = { keepsOpen: this.#keepsClient, isEarly: !this.#isRequestSent, rest };
-      this.#toClient.push(site.responseHead(response, length, state));
+      if (this.#toClient.isEmpty && site.holdsResponse(response, length, state))
+        this.#holdResponse((isComplete) =>
+          site.responseHead(response, length, { ...state, isComplete }),
+        );
+      else this.#toClient.push(site.responseHead(response, length, state));
     } else this.#keepsClient &&= keepsAlive;
     if (isUpgrade || (!site && length === Infinity)) this.#becomeTunnel();
+  }
+
+  #holdResponse(headOf: (isComplete: boolean) => string): void {
+    const { clock } = this.#dependencies;
+    const onTimeout = () => {
+      this.#releaseResponse();
+      this.#advance();
+    };
+    this.#heldResponse = new HeldResponse({ toClient: this.#toClient, clock, headOf, onTimeout });
+  }
+
+  #releaseResponse(): void {
+    this.#heldResponse?.release(this.#phase === "answered");
+    this.#heldResponse = undefined;
   }
 
   #finishExchange(): boolean {
@@ -440,6 +461,7 @@ export class ForwardedConnection {
    */
   #end(): void {
     this.#trace?.abandon(this.#phase === "waiting" && this.#requests.isBetween);
+    this.#releaseResponse();
     this.#phase = "ending";
     this.#unread = noBytes;
     this.#detach();

@@ -5,6 +5,7 @@
 
 import type { Site } from "../../shared/model/site.ts";
 import type { BackendPool, InstanceRef } from "./backend-pool.ts";
+import { maxHeldResponseBytes } from "./held-response.ts";
 import { type Head, headerOf, safeMethods, withHeader } from "./message-reader.ts";
 import { type Failure, failures } from "./request-failures.ts";
 import type { RequestRecorder } from "./request-recorder.ts";
@@ -35,6 +36,8 @@ interface ResponseState {
   readonly isEarly: boolean;
   /** The bytes that have arrived after the head. */
   readonly rest: Buffer;
+  /** True if the remainder of a held body has arrived since. */
+  readonly isComplete?: boolean;
 }
 
 /** CGI and WSGI servers read other separators in a name as hyphens, hence the dots. */
@@ -44,6 +47,7 @@ const droppedFromResponses =
   /^(?:(?:connection|content-length|transfer-encoding|keep-alive|upgrade|portal-(?:compress|early)):|portal-files)/i;
 const scriptPath = /^[^?]*\.(?:m?js|css|wasm)(?:\?|$)/;
 const assetPath = /^[^?]*\.(?:m?js|css|wasm|woff2?|[ot]tf|svg|png|jpe?g|gif|webp|avif)(?:\?|$)/i;
+const textType = /^text\/|javascript|json|[/+]xml|\/wasm/;
 const minCompressedBytes = 512;
 
 /**
@@ -176,9 +180,21 @@ export class SiteRequest {
     return this.#request.isHttp11 ? `${relayedLines(response)}\r\n` : "";
   }
 
+  /** Whether the response would be compressed if it were complete. See held-response.ts. */
+  holdsResponse(response: Head, length: number | "chunked", { rest }: ResponseState): boolean {
+    if (!this.#mayCompress || length === "chunked" || rest.length >= length) return false;
+    if (response.status !== 200 || length < minCompressedBytes || length > maxHeldResponseBytes)
+      return false;
+    return (
+      textType.test(headerOf(response, "content-type")) &&
+      headerOf(response, "content-encoding") === "" &&
+      headerOf(this.#request, "accept-encoding").includes("gzip")
+    );
+  }
+
   /** Returns the head for the client. `length` is Infinity if the body ends with the connection. */
   responseHead(response: Head, length: number | "chunked", state: ResponseState): string {
-    const { keepsOpen, isEarly, rest } = state;
+    const { keepsOpen, isEarly } = state;
     const { isHttp11 } = this.#request;
     let text = relayedLines(response);
     if (response.status === 101) return `${text}${upgradeLines(this.upgrade)}\r\n`;
@@ -186,7 +202,7 @@ export class SiteRequest {
     // A cookie would keep shared caches from storing the response.
     if (this.#cookie && !/public|s-maxage|max-age=[1-9]/i.test(headerOf(response, "cache-control")))
       text += `Set-Cookie: ${this.#cookie}${this.#visitor.scheme === "https" ? "; Secure" : ""}\r\n`;
-    if (this.#mayCompress) text += compressLine(length, rest);
+    if (this.#mayCompress) text += compressLine(length, state);
     if (this.#isFromCaddy && isEarly && response.status < 400) text += "Portal-Early: 1\r\n";
     // With chunks, the client can tell a complete body from a truncated one.
     this.#addsChunks = isHttp11 && length === Infinity;
@@ -271,10 +287,12 @@ function connectionLine(request: Head | undefined, keepsOpen: boolean): string {
 }
 
 /** Asks Caddy to compress the body. front-door/rule-routes.ts explains the two values. */
-function compressLine(length: number | "chunked", rest: Buffer): string {
+function compressLine(length: number | "chunked", { rest, isComplete }: ResponseState): string {
   const bytes = completeBytes(length, rest);
   if (bytes < minCompressedBytes) return "";
-  return rest.length >= bytes ? "Portal-Compress: 1\r\n" : "Portal-Compress: <partial>\r\n";
+  return isComplete || rest.length >= bytes
+    ? "Portal-Compress: 1\r\n"
+    : "Portal-Compress: <partial>\r\n";
 }
 
 /** Returns the size of a body, or 0 if it may be a stream. Caddy 2.6 does not flush its encoder. */
