@@ -1,4 +1,4 @@
-// Schemas of the webhook and of the alerts that wait to be sent to it.
+// Schemas of the webhook, of the alerts that wait to be sent to it, and of the outages of sites.
 
 import { z } from "zod";
 
@@ -33,7 +33,13 @@ export const alertRecordSchema = z.object({
   attempts: z.number().int().default(0),
 });
 
+/** The outage of a site. The planner writes it, and plan/site-outages.ts explains the states. */
+export const outageRecordSchema = z.object({
+  state: z.enum(["pending", "reported", "recovering"]),
+});
+
 export type AlertKind =
+  | "site-down"
   | "instance-failed"
   | "job-failed"
   | "deployment-failed"
@@ -46,5 +52,6 @@ export type AlertKind =
   | "test";
 
 export type WebhookRecord = z.output<typeof webhookRecordSchema>;
+export type OutageRecord = z.output<typeof outageRecordSchema>;
 export type AlertRecord = z.output<typeof alertRecordSchema>;
 export type Alert = Omit<AlertRecord, "at" | "attempts" | "kind"> & { readonly kind: AlertKind };

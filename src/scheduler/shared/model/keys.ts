@@ -22,6 +22,7 @@ export const prefixes = {
   results: `${root}results/`,
   schedules: `${root}schedules/`,
   setbacks: `${root}setbacks/`,
+  outages: `${root}outages/`,
   events: `${root}events/`,
   webhooks: `${root}webhooks/`,
   alerts: `${root}alerts/`,
@@ -94,6 +95,7 @@ export const keys = {
     `${prefixes.results}${worker}/${slot}/${padded(generation)}`,
   schedule: (worker: string) => `${prefixes.schedules}${worker}`,
   setback: (worker: string, slot: string) => `${prefixes.setbacks}${worker}/${slot}`,
+  outage: (worker: string) => `${prefixes.outages}${worker}`,
   /** Event keys sort by time. `unique` distinguishes events within one millisecond. */
   event: (at: number, unique: string) =>
     `${prefixes.events}${String(at).padStart(14, "0")}-${unique}`,

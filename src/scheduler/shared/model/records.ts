@@ -275,6 +275,8 @@ export const orderRecordSchema = z.object({
   restarts: z.number().int().default(0),
   /** Asks the planner to move the instance to another agent. See plan/moves.ts. */
   move: z.boolean().optional(),
+  /** Equals `generation` once that of a site has been deployed. See plan/proven-orders.ts. */
+  provenGeneration: generation.optional(),
 });
 
 export const phaseSchema = z.enum([
@@ -298,6 +300,8 @@ export const stateRecordSchema = z.object({
   readySince: timeSchema.optional(),
   /** With `ready`: the readiness check has not yet kept passing for `update.healthyMs`. */
   isUnconfirmed: z.boolean().optional(),
+  /** With `ready`: why the instance seems unable to respond. See health/default-check.ts. */
+  suspicion: z.string().optional(),
   pid: z.number().int().optional(),
   /** The ports that the agent has assigned, by name. */
   ports: z.record(z.string(), z.number().int()).optional(),

@@ -8,7 +8,7 @@ import {
   signalRequestSchema,
   usageRequestSchema,
 } from "./agent-requests.ts";
-import { alertRecordSchema, webhookRecordSchema } from "./alerts.ts";
+import { alertRecordSchema, outageRecordSchema, webhookRecordSchema } from "./alerts.ts";
 import { artifactRecordSchema } from "./artifact.ts";
 import { backupRecordSchema } from "./backups.ts";
 import { consoleRequestSchema } from "./console.ts";
@@ -53,6 +53,7 @@ export const recordSchemas = {
   results: resultRecordSchema,
   schedules: scheduleRecordSchema,
   setbacks: setbackRecordSchema,
+  outages: outageRecordSchema,
   events: eventRecordSchema,
   webhooks: webhookRecordSchema,
   alerts: alertRecordSchema,

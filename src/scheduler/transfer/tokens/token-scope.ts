@@ -11,7 +11,7 @@ const { workers, revisions, deployments, data, claims, listeners, results, sched
 const { agents, backups } = prefixes;
 /** These records describe machines. Only a failed backup can name a worker. */
 const common = [agents, prefixes.accesses, prefixes.drains, backups, `${plannerElection}/`];
-const workerOnly = [workers, deployments, data, schedules];
+const workerOnly = [workers, deployments, data, schedules, prefixes.outages];
 const workerFirst = [revisions, claims, listeners, results, prefixes.setbacks, prefixes.tails];
 const agentFirst = [prefixes.orders, prefixes.states, prefixes.endpoints];
 const workerPatterns = [
