@@ -2,7 +2,7 @@
 
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { describeMs } from "../../shared/model/describe.ts";
-import { RestartPolicy } from "../../shared/model/restart-policy.ts";
+import { RestartPolicy, restartRulesOf } from "../../shared/model/restart-policy.ts";
 import { restartPolicy, type WorkerSpec } from "../../shared/model/worker-spec.ts";
 import type { ExitResult } from "./run-monitor.ts";
 import { TimeLimit, type TimeLimitDependencies } from "./time-limit.ts";
@@ -39,7 +39,7 @@ export class ExitPolicy {
   constructor(spec: WorkerSpec, dependencies: ExitPolicyDependencies) {
     this.#spec = spec;
     this.#clock = dependencies.clock;
-    this.#restarts = new RestartPolicy(spec.restart, dependencies.random);
+    this.#restarts = new RestartPolicy(restartRulesOf(spec), dependencies.random);
     this.#timeLimit = new TimeLimit(spec.timeLimitMs, dependencies);
   }
 
@@ -47,6 +47,11 @@ export class ExitPolicy {
   reset(): void {
     this.#restarts.reset();
     this.#timeLimit.reset();
+  }
+
+  /** Notes that a run was adopted. A job's earlier restarts still count towards its limit. */
+  adopt(restarts: number): void {
+    if (this.#spec.kind === "job") this.#restarts.resume(this.#clock.now(), restarts);
   }
 
   /** Notes that a run has begun. See `TimeLimit.watch`. */
@@ -79,7 +84,8 @@ export class ExitPolicy {
     const mayRestart = restartPolicy(this.#spec) !== "never" && attempts > 0;
     const hitRestartLimit = !end.succeeded && mayRestart && !end.lacksResources;
     const restarts = attempts === 1 ? "1 restart" : `${attempts} restarts`;
-    const limit = `reached the limit of ${restarts} within ${describeMs(windowMs)}`;
+    const period = this.#spec.kind === "job" ? "" : ` within ${describeMs(windowMs)}`;
+    const limit = `reached the limit of ${restarts}${period}`;
     return {
       succeeded: end.succeeded,
       exitCode,

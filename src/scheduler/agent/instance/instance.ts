@@ -61,13 +61,13 @@ interface CurrentRun {
   reload?: ClusterReload;
 }
 
+const unready = { ready: false, readySince: undefined, suspicion: undefined };
 const gone = {
   generation: undefined,
   refusal: undefined,
   pid: undefined,
   ports: undefined,
-  ready: false,
-  readySince: undefined,
+  ...unready,
   cpuUsed: 0,
   memoryBytes: 0,
 };
@@ -146,6 +146,7 @@ export class ProcessInstance implements Instance {
     if (isReloading || (isOurs && ((isAlive && mayStay) || hasExitStatus))) {
       if (record.ports) await this.#dependencies.ports.reclaim(record.ports);
       this.#restartsAsked = record.restartsAsked;
+      this.#exits.adopt(record.restarts);
       const renewed = isReloading && { restarts: 0, stop: spec.stop };
       const moved = isAlive && (await rejoin(this.#options, record, this.#dependencies));
       this.#begin({ ...record, ...moved, ...renewed, isReloading });
@@ -387,7 +388,8 @@ export class ProcessInstance implements Instance {
       const wrong = await probe(...question);
       return wrong && this.#quote(wrong);
     };
-    const world = { ...this.#dependencies, run, runProbe };
+    const isProven = () => this.#host.isProven?.() ?? false;
+    const world = { ...this.#dependencies, run, runProbe, isProven };
     return new RunMonitor({ ...options, spec: this.#options.spec }, listener, world);
   }
 
@@ -430,7 +432,7 @@ export class ProcessInstance implements Instance {
   readonly #listener: HealthListener = {
     onReady: (ready, message, needsMoreProbes) => {
       const isUnconfirmed = needsMoreProbes || undefined;
-      if (!ready) return this.#set({ ready, readySince: undefined, message });
+      if (!ready) return this.#set({ ...unready, message });
       if (isUnconfirmed !== this.#facts.isUnconfirmed) this.#set({ isUnconfirmed });
       if (this.#facts.ready) return;
       this.#set({
@@ -440,6 +442,7 @@ export class ProcessInstance implements Instance {
         message,
       });
     },
+    onSuspicion: (suspicion) => this.#set({ suspicion }),
     onUnhealthy: (why) => this.#requestStop(this.#options.spec.stop.timeoutMs, why),
   };
 
@@ -474,7 +477,7 @@ export class ProcessInstance implements Instance {
     if (this.#current === undefined) return;
     this.#current.reload?.cancel();
     this.#current.monitor.health.stop();
-    this.#set({ phase: "stopping", ready: false, readySince: undefined, message });
+    this.#set({ phase: "stopping", ...unready, message });
     this.#host.send({ type: "stopping", graceMs });
     this.#current.run.stopWithin(graceMs);
   }

@@ -23,6 +23,8 @@ export interface RunMonitorOptions {
 export interface RunMonitorDependencies extends RepeatedCheckDependencies {
   readonly run: Pick<Run, "usage">;
   readonly files: Pick<RunFiles, "writeRun">;
+  /** See `InstanceHost.isProven`. */
+  readonly isProven: () => boolean;
 }
 
 export interface ExitResult {
@@ -68,10 +70,12 @@ export class RunMonitor {
     this.#last = { atMs: this.#startedMs, cpuMs: isNew ? 0 : Number.POSITIVE_INFINITY, cpuUsed: 0 };
     const isReady = record.readySince !== undefined;
     const confirmMs = isReady ? 0 : spec.update.healthyMs;
+    const target = targetOf(spec, record, dependencies.isProven);
     this.health = new HealthMonitor(
-      { checks: checksOf(spec, record), isReady, confirmMs },
+      { checks: checksOf(spec, record), target, isReady, confirmMs },
       {
         onReady: (...report) => this.#noteReady(...report),
+        onSuspicion: (why) => listener.onSuspicion?.(why),
         onUnhealthy: (why) => this.fail(why),
       },
       dependencies,
@@ -146,42 +150,37 @@ export class RunMonitor {
   }
 }
 
-/**
- * Fits the checks to the run's ports. Without a readiness check, an instance that receives traffic
- * is ready when its port accepts connections, and that of a site when it serves "/".
- */
+/** Returns the target of the default check, or undefined if the run receives no traffic. */
+function targetOf(spec: WorkerSpec, { ports }: RunRecord, isProven: () => boolean) {
+  const port = ports?.[trafficPort(spec) ?? ""];
+  if (port === undefined || spec.site?.static?.["/"]) return undefined;
+  const address = `${loopback}:${port}`;
+  const homePage = spec.site && { http: `http://${address}/`, headers: siteHeaders(spec) };
+  return { address, homePage, isProven };
+}
+
+/** Fits the worker's checks to the run's ports and to the site's domain. */
 function checksOf(spec: WorkerSpec, { ports }: RunRecord): WorkerSpec["checks"] {
   if (ports === undefined || spec.site?.static?.["/"]) return spec.checks;
   const checks = { ...spec.checks };
   const variables = portVariables(ports);
-  const port = ports[trafficPort(spec) ?? ""];
-  if (spec.site) {
-    const probe = { http: `http://${loopback}:${port}/` };
-    checks.ready ??= { probe, intervalMs: 5_000, timeoutMs: 10_000, failures: 3 };
-  }
-  const [domain] = domainsOf(spec.site);
   for (const name of ["start", "ready", "live"] as const) {
     const check = checks[name];
-    if (
-      domain &&
-      check &&
-      "http" in check.probe &&
-      /^(?:\/|http:\/\/127\.0\.0\.1:)/.test(check.probe.http)
-    ) {
-      // Without these headers, many frameworks reject or redirect a request before the app sees it.
-      const headers = {
-        Host: domain.host,
-        "X-Forwarded-Proto": domain.scheme,
-        ...check.probe.headers,
-      };
-      checks[name] = { ...check, probe: { ...check.probe, headers } };
+    if (!check) continue;
+    const { probe } = check;
+    if ("http" in probe && /^(?:\/|http:\/\/127\.0\.0\.1:)/.test(probe.http)) {
+      const headers = { ...siteHeaders(spec), ...probe.headers };
+      checks[name] = { ...check, probe: { ...probe, headers } };
+    } else if ("command" in probe) {
+      const command = probe.command.map((word) => expandPorts(word, variables));
+      checks[name] = { ...check, probe: { command } };
     }
-    if (!check || !("command" in check.probe)) continue;
-    const command = check.probe.command.map((word) => expandPorts(word, variables));
-    checks[name] = { ...check, probe: { command } };
   }
-  if (port === undefined) return checks;
-  const probe = { tcp: `${loopback}:${port}` };
-  checks.ready ??= { probe, intervalMs: 2_000, timeoutMs: 2_000, failures: 3 };
   return checks;
+}
+
+/** Without these headers, many frameworks reject or redirect a request before the app sees it. */
+function siteHeaders({ site }: WorkerSpec): Record<string, string> {
+  const [domain] = domainsOf(site);
+  return domain ? { Host: domain.host, "X-Forwarded-Proto": domain.scheme } : {};
 }

@@ -124,6 +124,8 @@ export interface InstanceHost {
    * first.
    */
   mayBegin(): boolean;
+  /** Whether a deployment of the instance's generation has succeeded. */
+  isProven?(): boolean;
   /** Sends a message to all processes of the instance that are connected to its channel. */
   send(message: AgentMessage | ReloadRequest): void;
 }

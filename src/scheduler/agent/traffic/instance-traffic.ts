@@ -85,6 +85,7 @@ export class InstanceTraffic {
     const { host, door, secret } = this.#dependencies.place();
     const portOf = (name = portNames(order.spec)[0] ?? "") => this.#facts?.ports?.[name];
     const state = this.#drains.size > 0 ? "draining" : this.#facts?.ready ? "ready" : "unready";
+    const isSuspect = state === "ready" && this.#facts?.suspicion !== undefined;
     const published = state === "ready" ? portOf(publish?.port) : undefined;
     const address = published && formatAddress(host, published);
     const port = portOf(expose?.to);
@@ -94,6 +95,7 @@ export class InstanceTraffic {
     const exposed = (expose || site) && {
       expose: expose && { host: expose.host ?? loopback, port: expose.port },
       site,
+      isSuspect: isSuspect || undefined,
       files: this.#facts && publicNameOf(order),
       filesAt: site?.static && door,
       tunnel: port && key ? { port: port + 1, key } : undefined,

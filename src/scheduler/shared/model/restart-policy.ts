@@ -44,9 +44,22 @@ export class RestartPolicy {
     return this.#delays.nextDelayMs() * (1 + jitter * this.#random());
   }
 
+  /** Counts the restarts that an earlier supervisor has made, as if they had just happened. */
+  resume(nowMs: number, restarts: number): void {
+    this.#restarts = Array.from({ length: Math.min(restarts, this.#rules.attempts) }, () => nowMs);
+  }
+
   /** Resets the restart count and the backoff, after a restart that a user requested. */
   reset(): void {
     this.#restarts = [];
     this.#delays.reset();
   }
+}
+
+/**
+ * Returns the restart settings to enforce. A job's window never ends, because attempts that fail
+ * slowly would otherwise never reach the limit. The value is finite so that JSON can carry it.
+ */
+export function restartRulesOf({ kind, restart }: WorkerSpec): WorkerSpec["restart"] {
+  return kind === "job" ? { ...restart, windowMs: Number.MAX_SAFE_INTEGER } : restart;
 }

@@ -1,5 +1,6 @@
 // Runs the health checks for one run of an instance. The startup check comes first. The readiness
-// and liveness checks then run concurrently. A run without checks becomes ready after one second.
+// and liveness checks then run concurrently. Without a readiness check, default-check.ts judges a run
+// that receives traffic, and any other run becomes ready after one second.
 //
 // One passed probe makes a run ready, and it stays ready through several failures. That suits
 // traffic, but is too little evidence for an update. Readiness is therefore reported as unconfirmed
@@ -8,19 +9,25 @@
 import type { Timer } from "../../../../io/time/clock.ts";
 import { describeMs } from "../../../shared/model/describe.ts";
 import type { Check, WorkerSpec } from "../../../shared/model/worker-spec.ts";
+import {
+  confirmingProbes,
+  DefaultCheck,
+  type DefaultCheckTarget,
+  type ReadinessListener,
+} from "./default-check.ts";
 import { RepeatedCheck, type RepeatedCheckDependencies } from "./repeated-check.ts";
 
 export interface HealthMonitorOptions {
   readonly checks: WorkerSpec["checks"];
+  /** Present if the run receives traffic. */
+  readonly target?: DefaultCheckTarget | undefined;
   /** True if the run was ready under an earlier agent. It stays ready until a check fails. */
   readonly isReady: boolean;
   /** How long the readiness probes must keep passing to confirm readiness. The default is 0. */
   readonly confirmMs?: number;
 }
 
-export interface HealthListener {
-  /** Reports the run's readiness. `why` explains why it is not ready. */
-  onReady(isReady: boolean, why: string, isUnconfirmed?: boolean): void;
+export interface HealthListener extends ReadinessListener {
   /** Reports that the run must be restarted. Called at most once. */
   onUnhealthy(why: string): void;
 }
@@ -31,14 +38,13 @@ const defaultHeartbeatTimeoutMs = 30_000;
 /** Lower bound of the heartbeat timeout. Workers send a heartbeat every two seconds. */
 const minHeartbeatTimeoutMs = 5_000;
 const heartbeatSteps = 10;
-/** Minimum number of probes that follow the first success before readiness is confirmed. */
-const confirmingProbes = 4;
 
 export class HealthMonitor {
   readonly #checks: WorkerSpec["checks"];
+  readonly #target: DefaultCheckTarget | undefined;
   readonly #listener: HealthListener;
   readonly #dependencies: RepeatedCheckDependencies;
-  readonly #running = new Set<RepeatedCheck>();
+  readonly #running = new Set<RepeatedCheck | DefaultCheck>();
   readonly #timers = new Map<"start" | "ready" | "heartbeat", Timer>();
   readonly #confirmMs: number;
   #isStarted = false;
@@ -53,6 +59,7 @@ export class HealthMonitor {
     dependencies: RepeatedCheckDependencies,
   ) {
     this.#checks = options.checks;
+    this.#target = options.target;
     this.#listener = listener;
     this.#dependencies = dependencies;
     this.#isReady = options.isReady;
@@ -107,7 +114,10 @@ export class HealthMonitor {
     this.#isStarted = true;
     this.#timers.get("start")?.cancel();
     const { ready, live } = this.#checks;
-    if (ready === undefined) {
+    if (ready === undefined && this.#target) {
+      const options = { ...this.#target, isReady: this.#isReady, confirmMs: this.#confirmMs };
+      this.#running.add(new DefaultCheck(options, this.#listener, this.#dependencies));
+    } else if (ready === undefined) {
       this.#setTimer("ready", readyAfterMs, () => this.#setReady(true, ""));
     } else if (!isMessage(ready)) {
       this.#runReadinessCheck(ready);

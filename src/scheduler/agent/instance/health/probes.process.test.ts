@@ -137,3 +137,14 @@ test("a command probe runs in the instance's environment and passes on exit code
   expect(await runProbe(say("sleep 60"), 100)).toBe("timed out after 100 ms");
   expect(await runProbe({ command: ["no-such-program"] }, 10_000)).toContain("no program");
 });
+
+test("a half-closed connection distinguishes a live server from a frozen one", async () => {
+  expect(
+    await runProbe({ tcp: `127.0.0.1:${webPort}`, awaitsClose: true }, 30_000),
+  ).toBeUndefined();
+  const frozen = createTcpServer({ allowHalfOpen: true }, (socket) => socket.unref());
+  onTestFinished(() => void frozen.close());
+  await once(frozen.listen(0, "127.0.0.1"), "listening");
+  const tcp = `127.0.0.1:${(frozen.address() as AddressInfo).port}`;
+  expect(await runProbe({ tcp, awaitsClose: true }, 100)).toBe("no response within 100 ms");
+});

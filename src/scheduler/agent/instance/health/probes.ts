@@ -19,7 +19,18 @@ import type { Probe } from "../../../shared/model/worker-spec.ts";
 import { quoteLine, summarizeResponse } from "./summarize-response.ts";
 
 /** A probe that the agent runs. The "ready" message is excluded, because the worker sends it. */
-export type ActiveProbe = Exclude<Probe, { message: "ready" }>;
+export type ActiveProbe = Exclude<Probe, { message: "ready" }> | HttpProbe | TcpProbe;
+
+export interface HttpProbe extends Extract<Probe, { http: string }> {
+  /** Decides which statuses pass if `status` is absent. The default is `isSuccess`. */
+  readonly passes?: (status: number) => boolean;
+}
+
+interface TcpProbe extends Extract<Probe, { tcp: string }> {
+  /** Closes the probe's half of the connection, and passes only when the program reacts. */
+  readonly awaitsClose?: boolean;
+  readonly passesOnTimeout?: boolean;
+}
 
 /**
  * Resolves to the reason for the failure, or to undefined on success. Never rejects. It waits
@@ -61,7 +72,9 @@ export function createProbes(
       if ("command" in probe) {
         return await probeCommand(processes, { ...context, command: probe.command, timeoutMs });
       }
-      return await withTimeout(clock, timeoutMs, (signal) => {
+      const mayTimeOut = "passesOnTimeout" in probe && probe.passesOnTimeout;
+      const lateResult = mayTimeOut ? undefined : `no response within ${timeoutMs} ms`;
+      return await withTimeout(clock, timeoutMs, lateResult, (signal) => {
         if ("http" in probe) {
           return probeHttp(
             { ...probe, http: expand(probeUrl(probe.http)) },
@@ -70,7 +83,7 @@ export function createProbes(
             dependencies,
           );
         }
-        if ("tcp" in probe) return probeTcp(expand(probe.tcp), network, signal);
+        if ("tcp" in probe) return probeTcp({ ...probe, tcp: expand(probe.tcp) }, network, signal);
         return probeGrpc({ ...probe, grpc: expand(probe.grpc) }, timeoutMs, dependencies);
       });
     } catch (error) {
@@ -126,16 +139,17 @@ async function describeListeners(run: ProbedRun): Promise<string | undefined> {
   }
 }
 
-/** Enforces the timeout even if the probe ignores its abort signal. */
+/** Resolves to `lateResult` at the timeout, even if the probe ignores its abort signal. */
 function withTimeout(
   clock: Clock,
   timeoutMs: number,
+  lateResult: string | undefined,
   run: (signal: AbortSignal) => Promise<string | undefined>,
 ): Promise<string | undefined> {
   return new Promise((resolve, reject) => {
     const abort = new AbortController();
     const timer = clock.setTimer(timeoutMs, () => {
-      resolve(`no response within ${timeoutMs} ms`);
+      resolve(lateResult);
       abort.abort();
     });
     run(abort.signal)
@@ -157,7 +171,7 @@ async function probeCommand(
 }
 
 async function probeTcp(
-  address: string,
+  { tcp: address, awaitsClose }: TcpProbe,
   network: Network,
   signal: AbortSignal,
 ): Promise<string | undefined> {
@@ -165,8 +179,20 @@ async function probeTcp(
   const found = parseAddress(address.replace(/^([^[\]]*:[^[\]]*)(:\d+)$/, "[$1]$2"));
   if (typeof found === "string") return `"${address}" is not host:port`;
   const options = { host: found.host || "127.0.0.1", port: found.port, signal };
-  (await network.connect(options)).destroy();
+  const connection = await network.connect(options);
+  if (awaitsClose) await halfClose(connection, signal);
+  connection.destroy();
   return undefined;
+}
+
+/** Sends a FIN, and resolves when the peer sends anything or closes, or when `signal` aborts. */
+function halfClose(connection: Connection, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = () => resolve();
+    signal.addEventListener("abort", finish);
+    connection.handler = { onData: finish, onEnd: finish, onClose: finish, onWritable() {} };
+    connection.end();
+  });
 }
 
 /**
@@ -174,7 +200,7 @@ async function probeTcp(
  * delay the server's graceful shutdown.
  */
 async function probeHttp(
-  { http: text, headers = {}, status: expected }: Extract<Probe, { http: string }>,
+  { http: text, headers = {}, status: expected, passes: isAccepted = isSuccess }: HttpProbe,
   { redact }: ProbedRun,
   signal: AbortSignal,
   { network, clock }: ProbeDependencies,
@@ -193,7 +219,7 @@ async function probeHttp(
   };
   const connection = await network.connect(options);
   const passes = (status: number) =>
-    expected === undefined ? status >= 200 && status < 400 : status === expected;
+    expected === undefined ? isAccepted(status) : status === expected;
   const reading = readResponse(connection, passes, signal, clock);
   const defaults = { Host: url.host, "User-Agent": userAgent, Accept: "*/*", Connection: "close" };
   const lines = new Map<string, string>();
@@ -218,6 +244,10 @@ async function probeHttp(
     ? " (if that is intended, check another path with `check` in portal.yaml, or with --check PATH)"
     : "";
   return `${text} returned status ${status}${summary}${remedy}`;
+}
+
+export function isSuccess(status: number): boolean {
+  return status >= 200 && status < 400;
 }
 
 function statusOf(response: string): number {

@@ -37,6 +37,8 @@ export class InstanceWorld {
   readonly processes = new MemoryProcesses(this);
   /** The value that `InstanceHost.mayBegin` returns. */
   isSafe = true;
+  /** The value that `InstanceHost.isProven` returns. */
+  isProven = false;
   controlGroups = noControlGroups;
   readonly warnings: string[] = [];
   /** The network that probes use. By default it refuses all connections. */
@@ -83,6 +85,7 @@ export class InstanceWorld {
       detached: left.signal,
       changed: () => history.push(instance.facts),
       warn: (message) => this.warnings.push(message),
+      isProven: () => this.isProven,
       mayBegin: () => this.isSafe,
       send: (message) => sent.push(message),
     });
@@ -93,10 +96,10 @@ export class InstanceWorld {
     return { instance, history, sent, outcome: () => outcome, leave: () => left.abort() };
   }
 
-  async advance(byMs: number): Promise<void> {
+  async advance(byMs: number, tickMs = stepMs): Promise<void> {
     await settle();
-    for (let left = byMs; left > 0; left -= stepMs) {
-      this.clock.advance(Math.min(left, stepMs));
+    for (let left = byMs; left > 0; left -= tickMs) {
+      this.clock.advance(Math.min(left, tickMs));
       await settle();
     }
   }
