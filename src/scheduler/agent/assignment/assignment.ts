@@ -395,6 +395,7 @@ export class Assignment {
         },
         warn: (message, eventKind) => this.#dependencies.onWarning(this, message, eventKind),
         prepareStart: () => this.#release.prepareStart(),
+        isProven: () => this.order.provenGeneration === generation,
         mayBegin: () => mayStart && (!this.stopsWhenCutOff || this.#dependencies.isSafe()),
         send: (message) => this.#channel.send(message),
       },

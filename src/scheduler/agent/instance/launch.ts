@@ -10,6 +10,7 @@ import { isAppUser } from "../../../io/process/run-as.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
 import { expandPorts, type Ports, portVariables } from "../../shared/model/ports.ts";
+import { restartRulesOf } from "../../shared/model/restart-policy.ts";
 import { restartPolicy, type WorkerSpec } from "../../shared/model/worker-spec.ts";
 import type { ThreadRules } from "../../shared/protocols/worker-messages.ts";
 import type { InstanceLogs } from "./instance-logs.ts";
@@ -154,11 +155,12 @@ export function commandOf(
   threadRunner: readonly string[],
   ports: Ports = {},
 ): string[] {
-  const { run, restart } = spec;
+  const { run } = spec;
   if ("shell" in run) return platform.shellCommand(run.shell);
   // A shell expands the variables itself.
   const expand = (word: string) => expandPorts(word, portVariables(ports));
   if ("command" in run) return run.command.map(expand);
+  const restart = restartRulesOf(spec);
   const rules: ThreadRules = { threadCount: run.threadCount, policy: childPolicy(spec), restart };
   return [...threadRunner, run.module, JSON.stringify(rules), ...run.arguments].map(expand);
 }

@@ -5,6 +5,7 @@ import { installation } from "../../../io/installation.ts";
 import type { CommandOptions } from "../../../io/process/processes.ts";
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
 import { portNames } from "../../shared/model/ports.ts";
+import { restartRulesOf } from "../../shared/model/restart-policy.ts";
 import { restartPolicy, type WorkerSpec } from "../../shared/model/worker-spec.ts";
 import type { ProcessRules } from "../../shared/protocols/worker-messages.ts";
 
@@ -26,12 +27,12 @@ export function underPrimary(spec: WorkerSpec, program: Command): Command {
 }
 
 export function processRulesOf(spec: WorkerSpec): ProcessRules {
-  const { restart, stop, checks } = spec;
+  const { stop, checks } = spec;
   return {
     processes: 1,
     ...clusterOf(spec),
     policy: childPolicy(spec),
-    restart,
+    restart: restartRulesOf(spec),
     stop,
     waitsForReady: [checks.start, checks.ready].some((check) => check && "message" in check.probe),
     startTimeoutMs: checks.startTimeoutMs,

@@ -112,7 +112,7 @@ export const checksSchema = z.strictObject({
 
 export const restartSchema = z.strictObject({
   policy: z.enum(["always", "on-failure", "never"]).optional(),
-  /** Maximum number of restarts within `windowMs`. Beyond that, the instance has failed. */
+  /** Maximum number of restarts within `windowMs`, or in total for a job. Beyond that, it has failed. */
   attempts: z.number().int().min(0).max(1_000_000).default(10),
   windowMs: milliseconds.default(600_000),
   /** Delay before the first restart. It doubles after each restart, with 25% jitter. */
