@@ -84,7 +84,7 @@ export function blockingDependency(
 export function awaitedService(
   cluster: ClusterState,
   worker: WorkerState,
-  { dependsOn }: WorkerSpec,
+  { dependsOn, site }: WorkerSpec,
 ): UnmetDependency | undefined {
   if ([...worker.slots.values()].some(({ order }) => order && !order.value.stop)) return undefined;
   for (const name of dependsOn) {
@@ -95,6 +95,8 @@ export function awaitedService(
       ({ value }) => value.final?.succeeded,
     );
     const ready = [...dependency.slots.values()].filter(isReady).length + finished.length;
+    // A site must not stay down because a lost machine has left its dependency short of instances.
+    if (site && ready > 0) continue;
     // The services of a cycle have no order in which they could return.
     if (ready >= spec.count || cycleThrough(cluster, worker.name, name)) continue;
     const isStopped = dependency.record?.value.stopped;

@@ -10,7 +10,7 @@ import type { Allocation } from "../state/cluster-state.ts";
 import { findOutage } from "./addresses.ts";
 import { describeExit } from "./exits.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
-import { describeAllocation, isReady, type ReplicaSet } from "./replica-set.ts";
+import { describeAllocation, isReady, isResponsive, type ReplicaSet } from "./replica-set.ts";
 import { desiredCount, failedExits } from "./services.ts";
 
 /**
@@ -152,7 +152,7 @@ function missedDeadline(
     builder.wakeAt(endsMs);
     return undefined;
   }
-  const unready = replicaSet.fresh.find((allocation) => !isReady(allocation));
+  const unready = replicaSet.fresh.find((allocation) => !isResponsive(allocation));
   const [reason] = builder.reasons.get(replicaSet.worker.name) ?? [];
   const unconfirmed = replicaSet.fresh.find(({ state }) => state?.isUnconfirmed);
   const doubt =

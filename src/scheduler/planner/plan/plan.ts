@@ -17,17 +17,19 @@ import { alertFailedResults, planJob } from "./jobs.ts";
 import { pruneAccessRecords } from "./lost-agents.ts";
 import { type PendingPlacements, placePending } from "./pending-placements.ts";
 import { type Action, type Now, PlanBuilder, type SlotReason } from "./plan-builder.ts";
+import { markProvenOrders } from "./proven-orders.ts";
 import { planReleaseCommand } from "./release-command.ts";
 import {
   collectInstances,
   describeAllocation,
-  isReady,
+  isResponsive,
   type ReplicaSet,
   replicaSetOf,
 } from "./replica-set.ts";
 import { planSchedule } from "./schedules.ts";
 import { planService, replaceStale } from "./services.ts";
 import { replicaSetToPlan } from "./serving.ts";
+import { describeSiteOutage, reviewSiteOutage } from "./site-outages.ts";
 
 export type { Action, Now } from "./plan-builder.ts";
 
@@ -81,6 +83,8 @@ export function plan(cluster: ClusterState, now: Now): Plan {
   for (const main of jobApps) {
     reviewDeployment(builder, { ...main, spec: { ...main.spec, count: 0 }, fresh: [], stale: [] });
   }
+  for (const { replicaSet } of services) markProvenOrders(builder, replicaSet);
+  for (const worker of cluster.workers.values()) reviewSiteOutage(builder, worker);
   pruneAccessRecords(builder);
   alertBackupProblems(builder);
   alertMissingData(builder);
@@ -133,7 +137,9 @@ const maxLines = 20;
 export function explain(cluster: ClusterState, name: string, now: Now): string[] {
   const worker = cluster.workers.get(name);
   if (!worker) return [];
+  const outage = describeSiteOutage(cluster, worker);
   const lines = [
+    ...(outage ? [`${outage}.`] : []),
     ...(plan(cluster, now).reasons.get(name) ?? []),
     ...instanceProblems(cluster, worker),
   ];
@@ -154,7 +160,7 @@ function instanceProblems(cluster: ClusterState, worker: WorkerState): string[] 
   for (const allocation of worker.slots.values()) {
     if (exited.has(allocation.slot)) continue;
     const { order, state, slot } = allocation;
-    if (isReady(allocation)) {
+    if (isResponsive(allocation)) {
       const address = untriedAddress(cluster, worker.record?.value, allocation);
       const line = `Agent ${order?.agent} has not opened ${address} yet. Its log has the cause.`;
       if (address !== undefined && !lines.includes(line)) lines.push(line);

@@ -117,6 +117,11 @@ export function isReady({ state, order }: Allocation): boolean {
   return state?.ready === true && state.generation === order?.value.generation;
 }
 
+/** Whether the instance is ready and does not seem to be frozen. */
+export function isResponsive(allocation: Allocation): boolean {
+  return isReady(allocation) && allocation.state?.suspicion === undefined;
+}
+
 /** Whether an instance still waits on its agent for its first process. */
 export function isUnstarted(state: {
   readonly phase: string;
@@ -131,7 +136,8 @@ export function isUnstarted(state: {
 /** Describes an instance's state, for example "demo/0 on agent a: exited with code 1". */
 export function describeAllocation({ worker, slot, state }: Allocation): string {
   const where = state ? ` on agent ${state.agent}` : "";
-  const what = state?.message || state?.phase || "no state has been reported yet";
+  const what =
+    state?.suspicion || state?.message || state?.phase || "no state has been reported yet";
   return `${instanceId(worker, slot)}${where}: ${what}`;
 }
 
@@ -162,7 +168,7 @@ export function isHealthy(
   allocation: Allocation,
   healthyMs: number,
 ): boolean {
-  if (!isReady(allocation) || allocation.readySeenMs === undefined) return false;
+  if (!isResponsive(allocation) || allocation.readySeenMs === undefined) return false;
   if (allocation.state?.isUnconfirmed) return false;
   const healthyAtMs = allocation.readySeenMs + healthyMs;
   if (healthyAtMs <= builder.now.ms) return true;

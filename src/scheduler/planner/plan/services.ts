@@ -23,7 +23,7 @@ import {
   preempt,
 } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
-import { describeAllocation, isHealthy, isReady, type ReplicaSet } from "./replica-set.ts";
+import { describeAllocation, isHealthy, isResponsive, type ReplicaSet } from "./replica-set.ts";
 
 /**
  * Delay before an instance that its agent has given up is rescheduled. It doubles with each
@@ -108,7 +108,7 @@ function freeSlots(
     if (isOccupied && number >= wanted) continue;
     missing--;
     const setback = setbackOf(replicaSet, slot);
-    const readyAtMs = setback ? setback.seenMs + delayAfter(setback.value) : 0;
+    const readyAtMs = setback ? setback.seenMs + reschedulingDelayMs(replicaSet, setback.value) : 0;
     if (isOccupied) {
       replicaSet.pending++;
     } else if (hasFailedBuild(replicaSet, slot)) {
@@ -167,7 +167,7 @@ function sortForKeeping({ fresh, stale, spec }: ReplicaSet): Allocation[] {
   if (spec.update.order !== "start-first" || spec.placement.strategy !== "spread") return stale;
   const counts = new Map<string, number>();
   const positions = new Map<Allocation, number>();
-  for (const allocation of [...fresh, ...stale].filter(isReady)) {
+  for (const allocation of [...fresh, ...stale].filter(isResponsive)) {
     const position = (counts.get(agentOf(allocation)) ?? 0) + 1;
     counts.set(agentOf(allocation), position);
     positions.set(allocation, position);
@@ -178,7 +178,7 @@ function sortForKeeping({ fresh, stale, spec }: ReplicaSet): Allocation[] {
 
 /** Ranks instances for keeping. Ready instances come first, then lower slots. */
 function rank(allocation: Allocation): number {
-  return (isReady(allocation) ? 0 : 1_000_000) + slotNumber(allocation);
+  return (isResponsive(allocation) ? 0 : 1_000_000) + slotNumber(allocation);
 }
 
 /** Returns how many replacements may start now beside the instances that they replace. */
@@ -224,10 +224,12 @@ function stopFailed(builder: PlanBuilder, replicaSet: ReplicaSet): void {
         slot,
         message,
       });
+      // A site is rescheduled without backoff, so its repeated failures would flood the webhook.
+      const isRepeated = record.spec.site && next.count > 1;
       builder.stop(
         allocation,
         `it has failed on that agent${state.message && `: ${state.message}`}`,
-        [...changes, ...alert],
+        isRepeated ? changes : [...changes, ...alert],
       );
       group.splice(group.indexOf(allocation), 1);
     }
@@ -251,8 +253,10 @@ function hasFailedBuild(replicaSet: ReplicaSet, slot: string): boolean {
   return hasFailed && setback.entry.modRevision > record.entry.modRevision;
 }
 
-export function delayAfter({ count }: Pick<SetbackRecord, "count">): number {
-  return backoffDelayMs(setbackDelay, count - 1);
+/** A site does not back off, because visitors are waiting. A build is too costly to repeat so often. */
+function reschedulingDelayMs({ spec }: ReplicaSet, setback: SetbackRecord): number {
+  const isUrgent = spec.site && !setback.message.includes(buildFailure);
+  return backoffDelayMs(setbackDelay, isUrgent ? 0 : setback.count - 1);
 }
 
 /**
@@ -275,10 +279,10 @@ export function replaceStale(builder: PlanBuilder, replicaSet: ReplicaSet): void
   }
   const { maxParallel } = spec.update;
   let changing = countUnhealthy(builder, replicaSet) + replicaSet.pending;
-  let down = changing + stale.filter((allocation) => !isReady(allocation)).length;
+  let down = changing + stale.filter((allocation) => !isResponsive(allocation)).length;
   for (const allocation of stale.sort((a, b) => rank(b) - rank(a))) {
     if (builder.isStopping(allocation)) continue; // It is being preempted.
-    if (changing >= maxParallel || (isReady(allocation) && down >= maxParallel)) {
+    if (changing >= maxParallel || (isResponsive(allocation) && down >= maxParallel)) {
       builder.addReason(
         worker.name,
         `${stale.length} of ${desiredCount(replicaSet)} instances remain to be replaced, ${maxParallel} at a time.`,
@@ -287,7 +291,7 @@ export function replaceStale(builder: PlanBuilder, replicaSet: ReplicaSet): void
     }
     if (!replace(builder, replicaSet, allocation)) return;
     changing++;
-    if (isReady(allocation)) down++;
+    if (isResponsive(allocation)) down++;
   }
 }
 

@@ -4,6 +4,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
+import { type OutageRecord, outageRecordSchema } from "../../shared/model/alerts.ts";
 import { type BackupRecord, backupRecordSchema } from "../../shared/model/backups.ts";
 import { type ListenerRecord, listenerRecordSchema } from "../../shared/model/endpoint-records.ts";
 import { type DataRecord, dataRecordSchema } from "../../shared/model/kept-data.ts";
@@ -53,6 +54,7 @@ export const clusterStatePrefixes = [
   prefixes.results,
   prefixes.schedules,
   prefixes.setbacks,
+  prefixes.outages,
 ] as const;
 
 /** A parsed record, with the store entry that it came from. */
@@ -102,6 +104,7 @@ export interface WorkerState {
   written?: Observed<WorkerRecord> | undefined;
   deployment?: Observed<DeploymentRecord> | undefined;
   schedule?: Observed<ScheduleRecord> | undefined;
+  outage?: Observed<OutageRecord> | undefined;
   readonly slots: Map<string, Allocation>;
   readonly setbacks: Map<string, Observed<SetbackRecord>>;
   /** Job results by store key. */
@@ -272,6 +275,11 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     (cluster, entry, { names: [name = ""], nowMs }) =>
       setRecord(cluster, name, "schedule", observe(scheduleRecordSchema, entry, nowMs)),
   ],
+  [
+    prefixes.outages,
+    (cluster, entry, { names: [name = ""], nowMs }) =>
+      setRecord(cluster, name, "outage", observe(outageRecordSchema, entry, nowMs)),
+  ],
   [prefixes.agents, applyAgent],
   [
     prefixes.accesses,
@@ -399,6 +407,7 @@ function applyState(
     affectsPlan ||= before?.isInstalling !== record.isInstalling;
     if (before?.isInstalling && !record.isInstalling) allocation.installedSeenMs = nowMs;
     affectsPlan ||= before?.isUnconfirmed !== record.isUnconfirmed;
+    affectsPlan ||= before?.suspicion !== record.suspicion;
     // A program that cannot be started stays in backoff, so only this count shows its crash loop.
     affectsPlan ||= before?.restarts !== record.restarts;
     if (!ready) allocation.readySeenMs = undefined;
@@ -415,9 +424,12 @@ function applyListener(
 ): boolean {
   const byAgent = cluster.listeners.get(worker) ?? new Map<string, Observed<ListenerRecord>>();
   const next = observe(listenerRecordSchema, entry, nowMs);
-  // The progress of a drain concerns only agents.
-  if (isDeepStrictEqual(next?.value.addresses, byAgent.get(agent)?.value.addresses)) {
-    if (next?.value.machine === byAgent.get(agent)?.value.machine) return false;
+  const before = byAgent.get(agent);
+  const isSameMachine = next && before && next.value.machine === before.value.machine;
+  if (isSameMachine && isDeepStrictEqual(next.value.addresses, before.value.addresses)) {
+    byAgent.set(agent, { ...next, seenMs: before.seenMs });
+    // The progress of a drain concerns only agents.
+    return next.value.outage !== before.value.outage;
   }
   setOrDelete(byAgent, agent, next);
   setOrDelete(cluster.listeners, worker, byAgent.size > 0 ? byAgent : undefined);
@@ -426,7 +438,7 @@ function applyListener(
 
 const unreadableAgent = { labels: {}, cpus: -1, memoryBytes: -1 } as const;
 
-function setRecord<Field extends "record" | "deployment" | "schedule">(
+function setRecord<Field extends "record" | "deployment" | "schedule" | "outage">(
   cluster: ClusterState,
   name: string,
   field: Field,
@@ -454,7 +466,8 @@ function updateAllocation(
 }
 
 function pruneIfEmpty(cluster: ClusterState, worker: WorkerState): void {
-  const isKept = worker.record || worker.isUnreadable || worker.deployment || worker.schedule;
+  const { record, isUnreadable, deployment, schedule, outage } = worker;
+  const isKept = record || isUnreadable || deployment || schedule || outage;
   if (isKept || worker.slots.size + worker.setbacks.size + worker.results.size > 0) return;
   cluster.workers.delete(worker.name);
 }

@@ -14,6 +14,7 @@ export const orderFactsSchema = z.object({
   generation: z.number(),
   stop: z.boolean().default(false),
   move: z.boolean().optional(),
+  provenGeneration: z.number().optional(),
   spec: z.object({
     kind: z.enum(["service", "job"]),
     priority: z.number(),
