@@ -88,6 +88,7 @@ export const instanceViewSchema = z
       isDone: true,
       lacksResources: true,
       isBlocked: true,
+      suspicion: true,
     }).shape,
     /** Progress that the worker has reported, from 0 to 1. */
     progress: z.number().optional(),

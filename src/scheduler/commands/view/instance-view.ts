@@ -13,7 +13,9 @@ export function instanceView(cluster: ClusterState, allocation: Allocation): Ins
   const isLost = !cluster.agents.has(agent);
   // The state from a previous agent can linger briefly, so check that the report is from the slot's
   // owner.
-  if (state?.agent === agent && !isLost) return { ...base, ...state, worker, slot };
+  if (state?.agent === agent && !isLost) {
+    return { ...base, ...state, worker, slot, message: state.suspicion ?? state.message };
+  }
   const advice = isLost ? adviceForLost(cluster, agent) : undefined;
   const owner = cluster.workers.get(worker)?.written?.value.spec.dataOf ?? worker;
   const pin = cluster.data.get(owner);

@@ -7,6 +7,7 @@ import { ignoredWorker, type Plan, plan } from "../../planner/plan/plan.ts";
 import { currentResults, lastWordsIn } from "../../planner/plan/replica-set.ts";
 import { unfinishedSlots } from "../../planner/plan/schedules.ts";
 import { numberedSlots } from "../../planner/plan/services.ts";
+import { describeSiteOutage } from "../../planner/plan/site-outages.ts";
 import type { ClusterState, WorkerState } from "../../planner/state/cluster-state.ts";
 import { instanceId, releaseSlot } from "../../shared/model/names.ts";
 import {
@@ -210,7 +211,8 @@ function statusOf(
     current.filter(({ ready, isDone }) => ready || (isDone && spec.kind === "service")).length >=
     wanted;
   if (view.addresses?.some(({ state }) => state === "failed")) return "degraded";
-  if (instances.some(({ ready, isBlocked }) => ready && isBlocked)) return "degraded";
+  if (instances.some((it) => it.ready && (it.isBlocked || it.suspicion))) return "degraded";
+  if (describeSiteOutage(cluster, worker)) return "degraded";
   if (isComplete && instances.length === wanted && current.length === wanted) {
     return view.ready > 0 ? "running" : "done";
   }
@@ -248,6 +250,8 @@ function problemsOf(
   const { generation } = record;
   const { instances, stuck, now } = found;
   const problems = scheduleProblems(cluster, worker, record, now);
+  const outage = describeSiteOutage(cluster, worker);
+  if (outage) problems.push(outage);
   if (worker.isUnreadable) problems.push(ignoredWorker);
   // Once a job has ended, its status and its runs report the failure.
   const failed = instances.length > 0 ? failedResults(worker, record) : [];
@@ -308,8 +312,8 @@ function withReason(what: string, why: string): string {
 }
 
 /** Whether the instance's message is included in its worker's `problems`. */
-export function hasProblem({ phase, ready, isBlocked }: InstanceView): boolean {
-  if (phase === "running") return !ready || isBlocked === true;
+export function hasProblem({ phase, ready, isBlocked, suspicion }: InstanceView): boolean {
+  if (phase === "running") return !ready || isBlocked === true || suspicion !== undefined;
   if (phase === "starting") return isBlocked === true;
   return phase === "failed" || phase === "backoff" || phase === "lost";
 }
