@@ -54,7 +54,7 @@ test("turns a site and its siblings into an app that loses nothing", async () =>
     DB: "pg://a:hunter2@b",
   });
   expect(changedSettings(before, spec).join()).toBe(
-    "environment.API_TOKEN,environment.DB,secrets.API_TOKEN,secrets.DB,secrets.B,processes",
+    "environment.API_TOKEN,environment.DB,secrets.API_TOKEN,secrets.DB,secrets.B,restart.attempts,restart.maxDelayMs,processes",
   );
   expect([spec.count, exclude]).toEqual([2, [".env", "tmp"]]);
   const { run, schedule, environment } = job;

@@ -209,8 +209,8 @@ function noteSettings(
     cli.note(`Warning: visitors cannot reach ${spec.name} until you ${remedy}.`);
   if (!previous || isPlaceholder(previous.spec)) return;
   // A site has a port and a check without listing them.
-  const isImplied = (line: string) =>
-    spec.site && !previous.spec.site && /^(ports|checks\.ready): .* -> none$/.test(line);
+  const implied = /^(ports|checks\.(ready|start)): .* -> none$|^checks\.startTimeoutMs:/;
+  const isImplied = (line: string) => spec.site && !previous.spec.site && implied.test(line);
   for (const line of visibleChanges({ ...previous.spec, artifact: spec.artifact }, spec))
     if (!isImplied(line)) cli.note(`  ${line}`);
 }

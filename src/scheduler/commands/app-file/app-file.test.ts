@@ -53,7 +53,7 @@ test("gives the dump to the main worker alone, without kept data", () => {
 test("gives web a port and a check while it has no domain", () => {
   expect(parse(`domains:\n${web}`).spec).toMatchObject({
     ports: ["http"],
-    checks: { ready: { probe: { http: "/" } } },
+    checks: { start: { probe: { http: "/" } } },
   });
   expect(parse("processes: { web: { run: a, expose: { port: 8080 } } }").spec.site).toEqual({});
 });

@@ -21,6 +21,7 @@ import { syntaxErrorOf } from "../import/parse-data.ts";
 import { withExec } from "../import/procfile.ts";
 import { specOfRequest } from "../workers/spec-of-request.ts";
 import { preserveScalarText } from "./scalar-text.ts";
+import { defaultRestart, withWebDefaults } from "./supervision-defaults.ts";
 
 export interface AppFile {
   /** The main worker's settings, without code and secrets. */
@@ -149,8 +150,8 @@ function requestOf(settings: z.output<typeof fileSchema>, main: string, name: st
   const isSite =
     hasDomains || settings.static || settings.redirects || own.site || (isWeb && own.expose);
   return withoutNulls({
-    // Until it has an address, a web process still needs the port and the check of a site.
-    ...spellOut(isWeb && !isSite ? { ports: ["http"], check: "/", ...own } : own),
+    restart: defaultRestart({ site: isSite }),
+    ...spellOut(isWeb && !isSite ? withWebDefaults(own) : own),
     name,
     site: isSite ? merged(Object.fromEntries(site), own.site) : undefined,
     keep,
@@ -170,6 +171,7 @@ function spellOut({ run, schedule, check: http, checks, ...others }: Fields): Fi
     // A worker file would keep the current count, but here removing a setting restores its default.
     count: 1,
     kind: schedule ? "job" : undefined,
+    restart: defaultRestart({ schedule, ...others }),
     ...others,
     run: typeof run === "string" ? runOf(run.trim()) : Array.isArray(run) ? { command: run } : run,
     schedule: typeof schedule === "string" ? { cron: schedule } : schedule,
