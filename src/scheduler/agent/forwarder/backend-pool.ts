@@ -136,6 +136,10 @@ export class BackendPool {
     return [...this.#withdrawn].map(({ id }) => id);
   }
 
+  get isEmpty(): boolean {
+    return this.#ready.size === 0;
+  }
+
   /** Explains why `connect` has found no instance. */
   get obstacle(): string {
     const error = [...this.#ready.values()].find((it) => it.dialError)?.dialError;

@@ -192,3 +192,11 @@ test("a suspect instance gets requests only if it is the last one", async () => 
   other.set(undefined);
   expect(await door.ask()).toBe("a");
 });
+
+test("the failures of a site without a ready instance do not count once it has one", async () => {
+  const door = await Forwarding.open("site port");
+  for (let count = 0; count < 5; count++) await door.passUntil(door.ask());
+  expect(door.report?.outage).toBe("no instance is ready");
+  await door.add("a");
+  expect(door.report?.outage).toBeUndefined();
+});

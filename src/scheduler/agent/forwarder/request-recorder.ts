@@ -57,7 +57,7 @@ export class RequestRecorder {
     let bucket = 0;
     while (trace.latencyMs > (latencyBoundsMs[bucket] ?? Infinity)) bucket++;
     report.latencies[bucket] = (report.latencies[bucket] ?? 0) + 1;
-    if (trace.verdict === "served") this.#endOutage();
+    if (trace.verdict === "served") this.endOutage();
     if (trace.verdict === "failed") this.#noteFailure(trace.cause);
   };
 
@@ -65,14 +65,15 @@ export class RequestRecorder {
     const { clock, onChange } = this.#dependencies;
     if (this.#streak.add(clock.now()) < minOutageMs) return;
     this.#outageTimer?.cancel();
-    this.#outageTimer = clock.setTimer(maxGapMs, () => this.#endOutage(), { unref: true });
+    this.#outageTimer = clock.setTimer(maxGapMs, () => this.endOutage(), { unref: true });
     // The cause stays as it is, because each change is a write to the store.
     if (this.outage !== undefined) return;
     this.outage = cause;
     onChange();
   }
 
-  #endOutage(): void {
+  /** Forgets the failures so far. */
+  endOutage(): void {
     this.#streak.end();
     if (this.outage === undefined) return;
     this.#outageTimer?.cancel();

@@ -113,6 +113,8 @@ export class StableAddress {
 
   /** Applies the new record of an instance, or its deletion. */
   update(instance: InstanceRef, record: EndpointRecord | undefined, modRevision: number): void {
+    // Failures from before the first ready instance say nothing about that instance.
+    if (record?.state === "ready" && this.#pool.isEmpty) this.recorder?.endOutage();
     if (record?.expose || record?.site) this.#endpoints.set(instance.id, record);
     else this.#endpoints.delete(instance.id);
     if (record?.state === "draining") this.#revision = Math.max(this.#revision, modRevision);
