@@ -59,7 +59,7 @@ test("only the released fields have a default", () => {
       "placement(labels() strategy apartFrom()) priority dependsOn()",
       "checks(startTimeoutMs ready(probe(message) intervalMs timeoutMs failures))",
       "restart(attempts windowMs minDelayMs maxDelayMs) stop(signal timeoutMs)",
-      "update(order maxParallel healthyMs deadlineMs rollBack) logs(maxBytes files) whenCutOff",
+      "update(order maxParallel healthyMs deadlineMs rollBack) logs(maxBytes files)",
     ].join(" "),
   );
 });

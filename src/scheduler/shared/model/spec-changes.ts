@@ -1,6 +1,7 @@
 // Defines which changes to a worker's specification restart its instances.
 
 import { isDeepStrictEqual } from "node:util";
+import { cutOffPolicy } from "./cut-off-policy.ts";
 import type { RequestedSpec, WorkerSpec } from "./worker-spec.ts";
 
 /**
@@ -63,9 +64,12 @@ const fields = Object.keys(changeEffects) as (keyof WorkerSpec)[];
 
 /** Whether changing one specification into the other starts a new generation. */
 export function needsGeneration(a: RequestedSpec, b: RequestedSpec): boolean {
-  return fields.some(
-    (field) => changeEffects[field] === "restart" && !isDeepStrictEqual(a[field], b[field]),
-  );
+  // Writing or omitting `whenCutOff` restarts nothing if the default has the same effect.
+  const differs = (field: keyof WorkerSpec) =>
+    field === "whenCutOff"
+      ? cutOffPolicy(a) !== cutOffPolicy(b)
+      : !isDeepStrictEqual(a[field], b[field]);
+  return fields.some((field) => changeEffects[field] === "restart" && differs(field));
 }
 
 /** Whether the specifications differ in any field. */

@@ -274,8 +274,9 @@ const plainSpecSchema = z.strictObject({
   /**
    * The Agent's behaviour when it has lost contact with the cluster for so long that the slot may
    * be reassigned. `stop` guarantees at most one running copy. `run-on` prefers two copies to none.
+   * cut-off-policy.ts derives the default.
    */
-  whenCutOff: z.enum(["stop", "run-on"]).default("stop"),
+  whenCutOff: z.enum(["stop", "run-on"]).optional(),
 });
 
 const plain = plainSpecSchema.shape;
@@ -313,7 +314,7 @@ export const processSchema = z.strictObject({
     .extend({ order: updateSchema.shape.order.unwrap().optional() })
     .optional(),
   logs: logsSchema.optional(),
-  whenCutOff: plain.whenCutOff.unwrap().optional(),
+  whenCutOff: plain.whenCutOff,
 });
 
 const maxProcesses = 32;
