@@ -3,7 +3,7 @@
 //
 // All its work depends on one lease. The agent stops its workers when the lease may be about to
 // expire, and registers again when the lease is lost. lease-watchdog.ts explains why an instance
-// therefore never runs twice.
+// therefore never runs twice, and model/cut-off-policy.ts names the workers that keep running.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
@@ -313,7 +313,9 @@ export class Agent {
     try {
       await orphans.killAllExcept((run) => {
         const order = orders.get(keys.order(this.#options.name, run.worker, run.slot));
-        return order?.createRevision === run.fencingToken;
+        // An assignment that has lost its order stops its own process, and may drain it first.
+        const owner = order ?? this.#assignments.find(run.worker, run.slot);
+        return owner?.createRevision === run.fencingToken;
       });
       for (const removed of await folder.prune()) this.#tails.forget(removed);
       await this.#dependencies.releases?.prune();

@@ -1,8 +1,8 @@
 // Stops the agent's workers before its lease can expire. This is the agent's part in ensuring that
 // an instance never runs twice.
 //
-// Invariant: for a worker with `whenCutOff: stop`, each slot has at most one live run in the whole
-// cluster at any time.
+// Invariant: for a worker with the policy `stop` (model/cut-off-policy.ts), each slot has at most
+// one live run in the whole cluster at any time.
 //
 // The invariant holds because of this chain:
 //
@@ -74,8 +74,8 @@
 // Workers that must be safe even then use the fencing token, which is the claim's create revision.
 //
 // The invariant excludes concurrent runs, not repeated ones: a job whose agent is lost before it
-// stores the result runs again, unless it is a scheduled run (first-start.ts). `whenCutOff: run-on`
-// opts out, and a `start-first` update runs the old and new instance in different slots. A service
+// stores the result runs again, unless it is a scheduled run (first-start.ts). The other policies
+// opt out, and a `start-first` update runs the old and new instance in different slots. A service
 // with kept data needs no deadline, because the planner never places it on another machine.
 
 import type { NetworkAddress } from "../../../io/net/network.ts";

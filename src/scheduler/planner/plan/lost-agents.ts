@@ -3,13 +3,23 @@
 // Normally an agent whose key is gone is dead or has stopped its workers, so its slots can be
 // reassigned. But an agent may keep them running while the store rejects it or the only member is
 // down (see lease/lease-watchdog.ts). Reassigning its slots would then run instances twice.
+//
+// A web process keeps serving on a missing agent, so it is replaced as in a `start-first` update.
+// Releasing its slot first would stop it when the agent returns. After a loss of the quorum, that
+// could hit all instances at once.
 
-import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
+import { servesUntilReplaced, staysWithData } from "../../shared/model/cut-off-policy.ts";
 import { describeMissingData } from "../../shared/model/kept-data.ts";
 import { keys } from "../../shared/model/keys.ts";
+import { isCurrent } from "../../shared/model/records.ts";
 import { jsonOf } from "../../shared/store/record.ts";
 import { putJson, type StoreDependencies } from "../../shared/store/store.ts";
-import type { ClusterState, WorkerState } from "../state/cluster-state.ts";
+import {
+  type Allocation,
+  agentOf,
+  type ClusterState,
+  type WorkerState,
+} from "../state/cluster-state.ts";
 import type { Now, PlanBuilder } from "./plan-builder.ts";
 
 /** Added to the agent's TTL to allow for network delay. */
@@ -28,7 +38,7 @@ export function reasonToKeepClaims(builder: PlanBuilder, { record }: WorkerState
     const { spec } = record.value;
     const owner = spec.dataOf ?? spec.name;
     const pin = data.get(owner);
-    if (cutOffPolicy(spec) === "pinned" && pin?.agent === agent) {
+    if (staysWithData(spec) && pin?.agent === agent) {
       return `and stays there, because ${describeMissingData(owner, pin, "is offline")}`;
     }
     if (agents.size === 0) {
@@ -36,6 +46,29 @@ export function reasonToKeepClaims(builder: PlanBuilder, { record }: WorkerState
     }
   }
   return mayRun ? "which is lost; the instance moves once it has certainly stopped" : undefined;
+}
+
+/** Whether a lost agent's instance keeps its claim while its replacement starts in another slot. */
+export function awaitsReplacement(
+  builder: PlanBuilder,
+  worker: WorkerState,
+  lost: Allocation,
+): boolean {
+  const record = worker.record?.value;
+  const order = lost.order?.value;
+  if (builder.machineOf(lost) || !record || !order) return false;
+  if (record.stopped || order.stop || order.spec.kind === "job") return false;
+  const agent = agentOf(lost);
+  const { accesses, drains } = builder.cluster;
+  // An agent that has stopped its workers has also deleted its access record.
+  const mayServe = servesUntilReplaced(record.spec) && accesses.has(agent) && !drains.has(agent);
+  if (!mayServe || reasonToKeepClaims(builder, worker, agent) !== undefined) return false;
+  const ready = [...worker.slots.values()].filter(
+    (it) => builder.machineOf(it) && it.state?.ready && !it.order?.value.stop,
+  );
+  // An outdated instance must not hold up an update, so it stays only if no other one serves.
+  const isWanted = isCurrent(record, order.generation) || ready.length === 0;
+  return isWanted && ready.length < record.spec.count;
 }
 
 /** Whether the only member may have been down during the last TTL of a missing agent. */

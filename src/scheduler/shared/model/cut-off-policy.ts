@@ -1,10 +1,45 @@
 // Decides what happens to a worker's processes when their agent cannot renew its lease.
+//
+// The default is derived here and never stored. It therefore follows every later change of the
+// worker, and a stored `whenCutOff` always applies. Earlier releases read a missing one as `stop`.
 
-import type { WorkerSpec } from "./worker-spec.ts";
+import type { RequestedSpec } from "./worker-spec.ts";
 
-/** A `pinned` process runs as long as its agent does, because no other machine can replace it. */
-export type CutOffPolicy = WorkerSpec["whenCutOff"] | "pinned";
+/**
+ * - `stop`: the process is dead before its slot can be reassigned.
+ * - `pinned`: it runs as long as its agent does, because no other machine can replace it.
+ * - `serve-on`: it also outlives its agent by some minutes, because it has visitors.
+ * - `run-on`: it needs no agent.
+ */
+export type CutOffPolicy = "stop" | "pinned" | "serve-on" | "run-on";
 
-export function cutOffPolicy({ whenCutOff, kind, keep }: WorkerSpec): CutOffPolicy {
-  return whenCutOff === "stop" && kind === "service" && keep?.length ? "pinned" : whenCutOff;
+export function cutOffPolicy(spec: RequestedSpec): CutOffPolicy {
+  if (spec.whenCutOff === "run-on") return "run-on";
+  if (keepsServing(spec)) return "serve-on";
+  return hasKeptData(spec) ? "pinned" : "stop";
+}
+
+/** Whether the worker receives traffic, and already runs beside its replacement in every update. */
+export function overlapsInUpdates(spec: RequestedSpec): boolean {
+  const { kind, schedule, site, expose, publish, update } = spec;
+  const hasTraffic = Boolean(site || expose || publish);
+  return kind === "service" && !schedule && hasTraffic && update.order === "start-first";
+}
+
+/** Whether an instance whose agent is lost serves until one on another machine has taken over. */
+export function servesUntilReplaced(spec: RequestedSpec): boolean {
+  return keepsServing(spec) && !hasKeptData(spec);
+}
+
+/** Whether an instance whose agent is lost keeps its slot, because its data is on that machine. */
+export function staysWithData(spec: RequestedSpec): boolean {
+  return hasKeptData(spec) && spec.whenCutOff !== "run-on";
+}
+
+function keepsServing(spec: RequestedSpec): boolean {
+  return overlapsInUpdates(spec) && spec.whenCutOff !== "stop";
+}
+
+function hasKeptData({ kind, keep = [] }: RequestedSpec): boolean {
+  return kind === "service" && keep.length > 0;
 }
