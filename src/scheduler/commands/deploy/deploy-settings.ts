@@ -7,6 +7,7 @@ import type { Next } from "../../shared/changes/worker-changes.ts";
 import type { WorkerHistory } from "../../shared/changes/worker-history.ts";
 import type { Artifact } from "../../shared/model/artifact.ts";
 import { check } from "../../shared/model/check.ts";
+import { withStoredStop } from "../../shared/model/compat/filled-in-stop.ts";
 import { isPlaceholder, processNameOf, processSpecs } from "../../shared/model/processes.ts";
 import type { WorkerRecord } from "../../shared/model/records.ts";
 import { needsGeneration } from "../../shared/model/spec-changes.ts";
@@ -136,7 +137,7 @@ function replaceSettings(
   const grants = current.isolated ? omittedGrants(spec, current, defaults) : [];
   const names = grants.map(([path]) => path.join(".")).join(", ");
   return {
-    spec: check(workerSpecSchema, withEdits(spec, grants), "The worker"),
+    spec: withStoredStop(check(workerSpecSchema, withEdits(spec, grants), "The worker"), current),
     note: names && `Keeping the settings that an operator has granted: ${names}.`,
     ...(artifact.sha256 === current.artifact?.sha256 && { reason: redeployed }),
   };

@@ -8,6 +8,7 @@
 // Workers that are scaled to 0 are the exception. They start nothing, so they are written first and
 // in stop order. The planner would otherwise stop a service before it learns that a dependent stops.
 
+import { withStoredStop } from "../model/compat/filled-in-stop.ts";
 import { DependencyGraph } from "../model/dependency-graph.ts";
 import { prefixes } from "../model/keys.ts";
 import { workerRecordSchema } from "../model/records.ts";
@@ -39,7 +40,7 @@ export async function applyWorkers(
   const stored = await readSpecs(author.store);
   const isUpdated = ({ spec }: WorkerToApply) => {
     const current = stored.get(spec.name);
-    return current === undefined || needsGeneration(spec, current);
+    return current === undefined || needsGeneration(withStoredStop(spec, current), current);
   };
   const awaited = new Set(workers.filter(isUpdated).flatMap(({ spec }) => spec.dependsOn));
   const applied: Applied[] = [];

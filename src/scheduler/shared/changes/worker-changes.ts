@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { pinArtifact } from "../artifacts/stored-artifacts.ts";
 import type { GitCommit } from "../model/artifact.ts";
+import { withStoredStop } from "../model/compat/filled-in-stop.ts";
 import { ControlError } from "../model/control-error.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import {
@@ -88,7 +89,7 @@ export const maxAttempts = 8;
 
 /** Whether the request describes the worker as it is. An omitted count matches every count. */
 export function matchesSpec(requested: RequestedSpec, current: WorkerSpec): boolean {
-  return isDeepStrictEqual(withCount(requested, current), current);
+  return isDeepStrictEqual(withCount(withStoredStop(requested, current), current), current);
 }
 
 /**
@@ -159,7 +160,7 @@ export function replaceWorker(
     );
     refuseSecretsAsVariables(requested, dropped);
     return {
-      spec: withCount(requested, spec),
+      spec: withCount(withStoredStop(requested, spec), spec),
       again,
       reason: again && !needsGeneration(requested, spec) ? "restarted" : "changed",
     };

@@ -70,3 +70,11 @@ test("the limits count a process once, with the count that it has been scaled to
   const checks = { ready: { probe: { command: ["true"] } } };
   await expect(deploy({ processes: { a: { run, checks } } })).rejects.toThrow("checks per second");
 });
+
+test("a command line of 0.4.0, which fills in `whenCutOff`, can scale a site", async () => {
+  const { world, put, deploy } = open();
+  await deploy({ expose: { port: 8002 }, update: { order: "start-first" } });
+  const record = world.record("shop") as WorkerRecord;
+  await put({ ...record, spec: { ...record.spec, count: 2, whenCutOff: "stop" } });
+  expect(world.record("shop")?.spec).toEqual({ ...record.spec, count: 2 });
+});

@@ -19,6 +19,7 @@ import { isImportedSecret } from "../../shared/changes/import-secrets.ts";
 import { putWorker } from "../../shared/changes/worker-changes.ts";
 import { storedName } from "../../shared/model/artifact.ts";
 import { check } from "../../shared/model/check.ts";
+import { withoutAddedStop } from "../../shared/model/compat/filled-in-stop.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { addedDomains, findTakenDomain } from "../../shared/model/domain-owners.ts";
 import { keys, prefixes, tokenKeys } from "../../shared/model/keys.ts";
@@ -149,11 +150,13 @@ class CheckedTransaction {
   }
 
   async #putWorker(key: string, record: WorkerRecord): Promise<Change | false> {
-    const { spec, generation } = record;
-    if (this.#worker || key !== keys.worker(spec.name)) return false;
+    const { generation } = record;
+    if (this.#worker || key !== keys.worker(record.spec.name)) return false;
     // The planner searches this list for each instance. `restoredBy` never makes a longer one.
     if ((record.restores?.length ?? 0) > generationsKept + 1) return false;
     const before = await this.#read(key, workerRecordSchema);
+    const keepsSpec = before && (generation === before.generation || before.spec.partOf);
+    const spec = keepsSpec ? withoutAddedStop(record.spec, before.spec) : record.spec;
     const isNewSpec = !before || needsGeneration(spec, before.spec);
     requireOwnSpec(spec, before?.spec);
     const steps = isNewSpec ? [1] : [0, 1];
@@ -193,7 +196,7 @@ class CheckedTransaction {
     if (generation > generationsKept)
       this.changes.push({ delete: keys.revision(spec.name, generation - generationsKept) });
     const derived = before?.derived;
-    this.#worker = { ...record, hasSharedCode, derived, changedBy: this.#caller.by };
+    this.#worker = { ...record, spec, hasSharedCode, derived, changedBy: this.#caller.by };
     return putWorker(this.#worker);
   }
 
