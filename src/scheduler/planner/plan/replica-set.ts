@@ -7,7 +7,7 @@ import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
 import { putJson, unchangedKey } from "../../shared/store/store.ts";
 import type { Allocation, Result, WorkerState } from "../state/cluster-state.ts";
 import { type Exit, exitsOf } from "./exits.ts";
-import { reasonToKeepClaims } from "./lost-agents.ts";
+import { awaitsReplacement, reasonToKeepClaims } from "./lost-agents.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 
 export interface ReplicaSet {
@@ -185,7 +185,9 @@ function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocati
   const agent = claim?.value.agent ?? order?.agent ?? "";
   const kept = claim ?? order;
   if (!kept) return;
-  const why = reasonToKeepClaims(builder, of, agent);
+  const why = awaitsReplacement(builder, of, allocation)
+    ? "which is lost; the instance may keep serving until its replacement is ready"
+    : reasonToKeepClaims(builder, of, agent);
   if (why !== undefined) {
     builder.wakeAt(builder.now.ms + lostAgentPollMs);
     builder.addSlotReason(worker, slot, `was on agent ${agent}, ${why}`);

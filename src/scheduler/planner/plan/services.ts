@@ -5,6 +5,7 @@
 
 import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import { buildFailure } from "../../shared/model/commands.ts";
+import { servesUntilReplaced } from "../../shared/model/cut-off-policy.ts";
 import { keys } from "../../shared/model/keys.ts";
 import { instanceId, releaseSlot } from "../../shared/model/names.ts";
 import { stableAddress } from "../../shared/model/ports.ts";
@@ -15,6 +16,7 @@ import { type Allocation, agentOf } from "../state/cluster-state.ts";
 import { resourceRequestOf } from "../state/order-facts.ts";
 import { findOutage } from "./addresses.ts";
 import { type Exit, recordExits } from "./exits.ts";
+import { awaitsReplacement } from "./lost-agents.ts";
 import { cancelImpossibleMoves } from "./moves.ts";
 import {
   type PendingPlacement,
@@ -102,7 +104,9 @@ function freeSlots(
     const slot = String(number);
     unvisited.delete(slot);
     if (taken.has(slot)) continue;
-    const isOccupied = worker.slots.get(slot)?.claim ?? worker.slots.get(slot)?.order;
+    const holder = worker.slots.get(slot);
+    if (holder && awaitsReplacement(builder, worker, holder)) continue;
+    const isOccupied = holder?.claim ?? holder?.order;
     // A surge instance can use any free slot. A regular slot waits until its previous instance has
     // stopped.
     if (isOccupied && number >= wanted) continue;
@@ -149,6 +153,12 @@ function stopSurplus(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   }
   if (fresh.length + exits.length <= wanted) return;
   const current = [...fresh, ...exits].sort((a, b) => slotNumber(a) - slotNumber(b));
+  // When a lost agent returns, its instance is older than the replacement, but not yet reported.
+  const rankOf = ({ slot }: Allocation | Exit) => {
+    const it = worker.slots.get(slot);
+    return it && isReady(it) ? 0 : (it?.claim?.entry.createRevision ?? Number.MAX_SAFE_INTEGER);
+  };
+  if (servesUntilReplaced(spec)) current.sort((a, b) => rankOf(a) - rankOf(b));
   const surplus = new Set(current.slice(wanted).map(({ slot }) => slot));
   for (const slot of surplus) {
     const allocation = worker.slots.get(slot);
