@@ -4,7 +4,7 @@
 
 import { AutoResetEvent } from "../../../base/async/wakeup.ts";
 import { errorText } from "../../../base/error-text.ts";
-import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
+import { cutOffPolicy, servesUntilReplaced } from "../../shared/model/cut-off-policy.ts";
 import { instanceId } from "../../shared/model/names.ts";
 import type { OrderRecord, StateRecord } from "../../shared/model/records.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";
@@ -187,8 +187,9 @@ export class Assignment {
     this.#wakeup.set();
   }
 
-  /** Kills the instance immediately, because its order was deleted. */
+  /** Ends the instance, because its order was deleted. Only one that may overlap is drained first. */
   drop(): void {
+    if (servesUntilReplaced(this.order.spec)) return this.follow({ ...this.order, stop: true });
     this.#apply({ type: "dropped" });
     this.hold(this.#dependencies.clock.now());
   }
