@@ -23,6 +23,7 @@ import type { Addresses, OnReport, Route } from "../forwarder/address-table.ts";
 import { EndpointPublisher } from "./endpoint-publisher.ts";
 import { InstanceTraffic, type MachinePlace } from "./instance-traffic.ts";
 import { ListenerReports } from "./listener-reports.ts";
+import { LostEndpoints } from "./lost-endpoints.ts";
 import { applyMaintenance } from "./maintenance-routes.ts";
 
 export interface TrafficOptions {
@@ -60,6 +61,7 @@ export class Traffic {
   #view: LiveView | undefined;
   #workers: LiveView | undefined;
   readonly #maintenance = new Map<string, EndpointRecord>();
+  readonly #lost: LostEndpoints;
   #publisher: EndpointPublisher | undefined;
   #reports: ListenerReports | undefined;
   #place: MachinePlace = { host: loopback };
@@ -68,6 +70,8 @@ export class Traffic {
   constructor(options: TrafficOptions, dependencies: TrafficDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
+    const onForgotten = (forgotten: readonly string[]) => this.#refresh(forgotten);
+    this.#lost = new LostEndpoints(options.machine, { ...dependencies, onForgotten });
     this.#addresses = dependencies.openAddresses((worker, report) => {
       if (report) this.#listeners.set(worker, report);
       else this.#listeners.delete(worker);
@@ -93,7 +97,7 @@ export class Traffic {
     this.#view ??= new LiveView(
       {
         prefixes: [prefixes.endpoints],
-        onChange: (changes) => this.#refresh(changes.map(({ entry }) => entry.key)),
+        onChange: (changes) => this.#applyEndpoints(changes),
       },
       { store, clock, log },
     );
@@ -157,7 +161,7 @@ export class Traffic {
     this.#holdTimer?.cancel();
     this.#publisher?.close();
     this.#reports?.close();
-    await Promise.all([this.#view?.close(), this.#workers?.close()]);
+    await Promise.all([this.#view?.close(), this.#workers?.close(), this.#lost.close()]);
     await this.#addresses.close(keepsServing);
   }
 
@@ -168,6 +172,14 @@ export class Traffic {
 
   #isOurs(key: string): boolean {
     return key.startsWith(`${prefixes.endpoints}${this.#options.agent}/`);
+  }
+
+  #applyEndpoints(changes: readonly KeyChange[]): void {
+    for (const { type, entry } of changes) {
+      const record = type === "put" ? recordOf(endpointRecordSchema, entry) : undefined;
+      if (!this.#isOurs(entry.key)) this.#lost.note(entry.key, record);
+    }
+    this.#refresh(changes.map(({ entry }) => entry.key));
   }
 
   /** Updates the records and routes of endpoints that may have changed. */
@@ -189,7 +201,9 @@ export class Traffic {
       const [agent = "", worker, slot] = id.slice(prefixes.endpoints.length).split("/");
       if (worker === undefined || slot === undefined) continue;
       const entry = this.#view?.get(id);
-      const stored = entry ? recordOf(endpointRecordSchema, entry) : this.#maintenance.get(id);
+      const stored = entry
+        ? recordOf(endpointRecordSchema, entry)
+        : (this.#maintenance.get(id) ?? this.#lost.get(id));
       const own = this.#isOurs(id) ? this.#publicationOf(id, stored) : "unknown";
       const record = own === "unknown" ? stored : own && { ...own.record, keys: [] };
       // The listener record returns this revision to the drain that waits for it.
