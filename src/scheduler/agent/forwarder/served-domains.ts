@@ -32,13 +32,11 @@ export class ServedDomains {
     }
   }
 
-  /** Whether every domain has an instance on this agent that outlasts the loss of the store. */
-  areSelfContained(agent: string): boolean {
-    const lasting = [...this.#routes.values()].filter(
-      (it) => it.agent === agent && it.record?.runsOn,
-    );
-    return [...this.byHost.values()].every(({ worker }) =>
-      lasting.some((it) => it.worker === worker),
+  /** Whether any domain has a ready instance on this agent. */
+  hasInstanceOn(agent: string): boolean {
+    const owners = new Set([...this.byHost.values()].map(({ worker }) => worker));
+    return [...this.#routes.values()].some(
+      (it) => it.agent === agent && it.record?.state === "ready" && owners.has(it.worker),
     );
   }
 
