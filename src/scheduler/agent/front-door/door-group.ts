@@ -5,8 +5,8 @@
 // A door is cut off if neither the store nor any other door answers. Visitors may still reach it,
 // but it would answer them with errors. It then closes its ports, because browsers try the next
 // address only if they cannot connect. It needs at least two other doors for that: a machine whose
-// only peer is silent is more likely the survivor. It also stays open if it needs no other machine
-// for any domain.
+// only peer is silent is more likely the survivor. It also stays open while any domain has a ready
+// instance on this machine, because all other doors may be cut off too.
 
 import type { HostPort } from "../../../base/text/address.ts";
 import { LiveView } from "../../../client/watch/live-view.ts";

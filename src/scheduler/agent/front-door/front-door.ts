@@ -25,7 +25,6 @@ import type {
 import { ServedDomains } from "../forwarder/served-domains.ts";
 import { CaddyAdmin } from "./caddy-admin.ts";
 import {
-  bootstrapConfig,
   type CaddyConfig,
   caddyConfig,
   isLocalName,
@@ -35,6 +34,7 @@ import {
 import { NoCaddyError, prepareCaddy, shareCaFile } from "./caddy-process.ts";
 import { CaddyStorage } from "./caddy-storage.ts";
 import { checkCertificates } from "./check-certificates.ts";
+import { closePorts, recordAdminSocket } from "./close-ports.ts";
 import { DoorGroup } from "./door-group.ts";
 import { asSeenByCaddy, type FrontDoorOptions } from "./front-door-options.ts";
 import { ReloadPolicy } from "./reload-policy.ts";
@@ -104,7 +104,8 @@ export class FrontDoor implements Addresses {
     for (const { record } of routes) this.#reloads.noteSite(record?.site);
     this.#forwarder.update(routes);
     this.#running ??= this.#run();
-    if (this.#domains.claims.some(({ address }) => !this.#states.has(address))) this.#wakeup.set();
+    const hasNewDomain = this.#domains.claims.some(({ address }) => !this.#states.has(address));
+    if (hasNewDomain || this.#group?.isCutOff) this.#wakeup.set();
   }
 
   joinDoors(agent: string, address: HostPort, lease: bigint): void {
@@ -120,7 +121,10 @@ export class FrontDoor implements Addresses {
 
   async close(keepsServing: boolean): Promise<void> {
     this.#closed.abort();
-    await Promise.all([this.#running, this.#group?.close(), this.#forwarder.close(keepsServing)]);
+    await Promise.all([this.#running, this.#group?.close()]);
+    // An agent that has never had routes may have been started beside the one that uses this Caddy.
+    if (!keepsServing && this.#running) await closePorts(this.#admin, this.#dependencies.clock);
+    await this.#forwarder.close(keepsServing);
     if (!keepsServing || (this.#running && this.#domains.byHost.size === 0)) await this.#stop();
   }
 
@@ -129,7 +133,8 @@ export class FrontDoor implements Addresses {
   }
 
   async #run(): Promise<void> {
-    const { clock, log } = this.#dependencies;
+    const { clock, log, disk } = this.#dependencies;
+    await recordAdminSocket(this.#options.dataFolder, this.#options.adminSocket, disk);
     while (!this.#closed.signal.aborted) {
       const domains = [...this.#domains.byHost.values()];
       if (domains.length === 0) {
@@ -154,7 +159,7 @@ export class FrontDoor implements Addresses {
     let affected = domains;
     try {
       const running = await this.#caddy.ensure();
-      if (this.#group) await this.#followGroup(this.#group, domains, running);
+      if (this.#group) await this.#followGroup(this.#group, domains);
       const loaded = new Set(tlsHostsOf(running));
       const isServed = ({ host, scheme }: OwnedDomain) =>
         running.apps !== undefined && loaded.has(host) === (scheme === "https");
@@ -176,14 +181,9 @@ export class FrontDoor implements Addresses {
   }
 
   /** Rejects if the door must stay closed. A failure to share certificates does not close it. */
-  async #followGroup(
-    group: DoorGroup,
-    domains: readonly OwnedDomain[],
-    running: CaddyConfig,
-  ): Promise<void> {
-    if (group.isCutOff && !this.#domains.areSelfContained(group.agent)) {
-      if (running.apps)
-        await this.#admin.load(bootstrapConfig(asSeenByCaddy(this.#options).adminSocket));
+  async #followGroup(group: DoorGroup, domains: readonly OwnedDomain[]): Promise<void> {
+    if (group.isCutOff && !this.#domains.hasInstanceOn(group.agent)) {
+      await closePorts(this.#admin, this.#dependencies.clock);
       throw new Error("neither the store nor another machine answers, so visitors must use those");
     }
     if (!this.#failure) await group.announce(true);
