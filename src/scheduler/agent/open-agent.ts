@@ -31,6 +31,7 @@ import type { CompanionDependencies } from "./companion/companion.ts";
 import { AgentDirectory } from "./directory/agent-directory.ts";
 import { killAll, OrphanReaper, readRuns, treeOf } from "./directory/orphan-reaper.ts";
 import type { OnReport } from "./forwarder/address-table.ts";
+import { closeRecordedPorts } from "./front-door/close-ports.ts";
 import { FrontDoor } from "./front-door/front-door.ts";
 import {
   type FrontDoorFlags,
@@ -168,6 +169,7 @@ export async function openAgent(
 export async function stopLeftovers(dataFolder: string): Promise<void> {
   const lock = await lockDirectory(dataFolder, undefined, "Stop that agent first.");
   const machine = { disk: systemDisk, processes: systemProcesses() };
+  await closeRecordedPorts(dataFolder, systemDisk, systemClock);
   const runs = await readRuns(systemDisk, dataFolder);
   const stops = runs.map((run) =>
     killAll([treeOf(run, machine)], systemClock, run.stop?.timeoutMs),
