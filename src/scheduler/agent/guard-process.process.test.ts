@@ -1,13 +1,16 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { systemDisk } from "../../io/disk/disk.ts";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import { agentProcessFileName } from "./companion/process-identity.ts";
+import { recordAdminSocket } from "./front-door/close-ports.ts";
 import { guard } from "./guard/guard.ts";
 import { runFileName } from "./instance/run-record.ts";
 import { deadlineFileName } from "./lease/deadline.ts";
@@ -107,7 +110,7 @@ onLinux("the guard stops a service with kept data only when no agent is running"
   await exited;
 });
 
-onLinux("the guard stops the forwarder and then Caddy when the agent stays away", async () => {
+onLinux("the guard of a missing agent stops the ports, the forwarder and Caddy", async () => {
   const processes = systemProcesses();
   const dataFolder = mkdtempSync(join(tmpdir(), "portal-guard-"));
   onTestFinished(() => rmSync(dataFolder, { recursive: true, force: true }));
@@ -120,6 +123,12 @@ onLinux("the guard stops the forwarder and then Caddy when the agent stays away"
     const { pid = 0 } = child;
     write(`${name}.json`, { pid, startTime: await processes.startTimeOf(pid) });
   }
+  const admin = createServer(({ method, url }, response) => {
+    if (method === "POST") exits.push(["ports", url]);
+    response.end('{"apps":{}}');
+  }).listen(join(dataFolder, "admin"));
+  onTestFinished(() => void admin.close());
+  await recordAdminSocket(dataFolder, join(dataFolder, "admin"), systemDisk);
   const stopAtMs = uptimeMs() + 200;
   const agent = { pid: 2 ** 30, startTime: "1" };
   write(deadlineFileName, {
@@ -133,6 +142,7 @@ onLinux("the guard stops the forwarder and then Caddy when the agent stays away"
   await expect
     .poll(() => exits)
     .toEqual([
+      ["ports", "/load"],
       ["forwarder", "SIGTERM"],
       ["caddy", "SIGTERM"],
     ]);

@@ -14,6 +14,7 @@ import { uptimeMs } from "../../../io/time/suspend-aware-clock.ts";
 import { findCompanion, signalCompanion } from "../companion/companion.ts";
 import { agentProcessFileName, isAlive, parseIdentity } from "../companion/process-identity.ts";
 import { killAll, readRuns, treeOf } from "../directory/orphan-reaper.ts";
+import { closeRecordedPorts } from "../front-door/close-ports.ts";
 import type { ProcessTree } from "../instance/process-tree.ts";
 import {
   type Deadline,
@@ -23,27 +24,26 @@ import {
   workDeadline,
 } from "../lease/deadline.ts";
 import { isDown } from "../lease/member-probe.ts";
+import { doorDeadlineMs, maxUnattendedMs, runDeadline } from "./guard-deadlines.ts";
 
 /** Poll interval while no deadline is due. It bounds how long an unneeded guard lingers. */
 const pollMs = 2_000;
 /** Poll interval once the stop deadline has passed, or after an error. */
 const fastPollMs = 250;
-/** How long the deadline is extended without any agent process. Portal was then stopped for good. */
-const maxUnattendedMs = 300_000;
 
 const processes = systemProcesses();
 const machine = { disk: systemDisk, processes };
 
 /** Guards the workers of a data directory. Resolves when the guard is no longer needed. */
 export async function guard(dataFolder: string): Promise<void> {
-  const trees: Trees = new Map();
+  const state: GuardState = { trees: new Map(), unattendedSinceMs: Infinity };
   const done = new AbortController();
   // The probes run beside the loop below, so that a slow one cannot delay a kill.
   const extending = extendDuringOutages(dataFolder, done.signal);
   for (;;) {
     let waitMs: number | undefined;
     try {
-      waitMs = await enforceDeadline(dataFolder, trees);
+      waitMs = await enforceDeadline(dataFolder, state);
     } catch {
       // File descriptors may be exhausted, the disk may fail, or the file may be half written.
       // Workers may still be alive, so retry.
@@ -97,35 +97,49 @@ async function isAgentStarting(dataFolder: string): Promise<boolean> {
  */
 type Trees = Map<string, ProcessTree>;
 
+interface GuardState {
+  readonly trees: Trees;
+  /** Infinite while an agent process is running. */
+  unattendedSinceMs: number;
+  /** Exists once the guard has begun to close the front door. */
+  ports?: "closing" | "closed" | undefined;
+}
+
 /**
  * Enforces the deadline once. Returns the delay until the next poll, or undefined if nothing is
  * left to guard.
  */
-async function enforceDeadline(dataFolder: string, trees: Trees): Promise<number | undefined> {
+async function enforceDeadline(dataFolder: string, state: GuardState): Promise<number | undefined> {
   const deadline = await readDeadline(dataFolder);
   if (deadline === undefined) return undefined;
   const { agent, stopAtMs, killAtMs } = deadline;
   const isAgentAlive = await isAlive(agent, processes);
+  const hasAgent = isAgentAlive || (await isAgentStarting(dataFolder));
   const now = uptimeMs();
+  state.unattendedSinceMs = hasAgent ? Infinity : Math.min(state.unattendedSinceMs, now);
+  if (hasAgent) state.ports = undefined;
   if (isAgentAlive && now < killAtMs) {
-    trees.clear();
+    state.trees.clear();
     return Math.min(pollMs, killAtMs - now);
   }
-  const living = await findAlive(dataFolder, trees);
-  const hasAgent = isAgentAlive || (await isAgentStarting(dataFolder));
+  const living = await findAlive(dataFolder, state.trees);
+  const policies = living.filter((run) => run.hasPorts).map((run) => run.whenCutOff);
+  const isDoorDue = now >= doorDeadlineMs(policies, deadline, state.unattendedSinceMs);
   const isServing =
-    !hasAgent && (await closeFrontDoor(dataFolder, now >= stopAtMs).catch(() => true));
-  if (!hasAgent && !isServing && living.length === 0) return undefined;
-  const mustStop = living
-    .filter(({ whenCutOff }) => whenCutOff === "stop" || (whenCutOff === "pinned" && !hasAgent))
-    .map(({ tree }) => tree);
-  if (now >= killAtMs) {
-    const isDone = await killAll(mustStop, systemClock);
-    // Any remaining workers have `whenCutOff: run-on` and need no guard.
-    if (isDone && !hasAgent && !isServing) return undefined;
-  } else if (now >= stopAtMs) {
-    await Promise.all(mustStop.map((tree) => tree.end(now, killAtMs)));
-  }
+    !hasAgent && (await closeFrontDoor(dataFolder, isDoorDue, state).catch(() => true));
+  const guarded = living
+    .filter((run) => run.whenCutOff !== "run-on")
+    .map(({ tree, whenCutOff }) => ({
+      tree,
+      ...runDeadline(whenCutOff, deadline, state.unattendedSinceMs),
+    }));
+  if (!hasAgent && !isServing && guarded.length === 0) return undefined;
+  const stopping = guarded.filter((run) => now >= run.stopAtMs && now < run.killAtMs);
+  const overdue = guarded.filter((run) => now >= run.killAtMs).map((run) => run.tree);
+  await Promise.all([
+    killAll(overdue, systemClock),
+    ...stopping.map((run) => run.tree.end(now, run.killAtMs)),
+  ]);
   const nextMs = [stopAtMs, killAtMs].find((atMs) => atMs > now) ?? Number.POSITIVE_INFINITY;
   return Math.min(now < stopAtMs ? pollMs : fastPollMs, nextMs - now);
 }
@@ -136,6 +150,7 @@ async function findAlive(dataFolder: string, trees: Trees) {
     return {
       leader: leader,
       whenCutOff: run.whenCutOff,
+      hasPorts: run.ports !== undefined,
       tree: trees.get(leader) ?? treeOf(run, machine),
     };
   });
@@ -158,12 +173,25 @@ async function readDeadline(dataFolder: string): Promise<Deadline | undefined> {
 }
 
 /**
- * Does the part of a missing agent: it stops the forwarder when its routes are too old, and Caddy
- * when the forwarder has exited. Returns true if either is still alive.
+ * Does the part of a missing agent. It closes Caddy's ports and stops the forwarder when the routes are
+ * too old, and stops Caddy when the forwarder has exited. Returns true until all that is done.
  */
-async function closeFrontDoor(dataFolder: string, isDue: boolean): Promise<boolean> {
+async function closeFrontDoor(
+  dataFolder: string,
+  isDue: boolean,
+  state: GuardState,
+): Promise<boolean> {
   const forwarder = await findCompanion(join(dataFolder, "forwarder"), machine);
+  if (forwarder && !isDue) return true;
+  // This runs beside the loop, so that a Caddy that hangs cannot delay a kill.
+  if (isDue && !state.ports) {
+    state.ports = "closing";
+    void closeRecordedPorts(dataFolder, systemDisk, systemClock).then(() => {
+      state.ports &&= "closed";
+    });
+  }
+  if (state.ports === "closing") return true;
   const next = forwarder ?? (await findCompanion(join(dataFolder, "caddy"), machine));
-  if (isDue || !forwarder) await signalCompanion(next, "SIGTERM", processes);
+  await signalCompanion(next, "SIGTERM", processes);
   return next !== undefined;
 }
