@@ -4,6 +4,7 @@
 //     agent.json               the identity, generated once
 //     lease.json               the registration's lease, which an agent restarted within the TTL resumes
 //     deadline.json            the time by which the processes must be dead (see deadline.ts)
+//     caddy-admin-socket       the path of that socket (see front-door/close-ports.ts)
 //     instances/WORKER/SLOT/   run.json and the log of an instance; 100 finished ones are kept for their logs
 //     reserve                  space for these files on a full disk (see io/disk/disk-reserve.ts)
 //     tails-lease              the lease of the log tails in the store (see log-tails.ts)
@@ -44,6 +45,8 @@ export interface SavedLease {
  */
 export interface FoundLease extends SavedLease {
   readonly isOfThisBoot: boolean;
+  /** Whether it was saved in a directory with another path. Earlier releases did not record one. */
+  readonly isOfOtherPath: boolean;
 }
 
 export interface AgentDirectoryOptions {
@@ -122,7 +125,7 @@ export class AgentDirectory {
 
   async readLease(): Promise<FoundLease | undefined> {
     const saved = parseJsonObject(await readTextFile(this.#disk, join(this.path, "lease.json")));
-    const { agent, id, bootId, refusedAs } = saved ?? {};
+    const { agent, id, bootId, refusedAs, path = this.path } = saved ?? {};
     if (typeof agent !== "string" || typeof id !== "string" || !/^[0-9a-f]{1,16}$/.test(id)) {
       return undefined;
     }
@@ -130,6 +133,7 @@ export class AgentDirectory {
       agent,
       id: BigInt(`0x${id}`),
       isOfThisBoot: bootId === this.#bootId,
+      isOfOtherPath: path !== this.path,
       ...(typeof refusedAs === "string" && { refusedAs }),
     };
   }
@@ -138,7 +142,8 @@ export class AgentDirectory {
     const file = join(this.path, "lease.json");
     if (lease === undefined) return this.#disk.remove(file);
     const { agent, id, refusedAs } = lease;
-    const text = JSON.stringify({ agent, id: id.toString(16), bootId: this.#bootId, refusedAs });
+    const place = { bootId: this.#bootId, path: this.path };
+    const text = JSON.stringify({ agent, id: id.toString(16), ...place, refusedAs });
     await writeTextFile(this.#disk, file, `${text}\n`);
   }
 

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { readTextFile, writeTextFile } from "../../../io/disk/text-file.ts";
 import { keys } from "../../shared/model/keys.ts";
 import { AgentWorld } from "../testing/agent-world.ts";
 import { NameTakenError } from "./registration.ts";
@@ -64,4 +65,42 @@ test("an agent that leaves its workers gives its successor a whole TTL", async (
   expect(world.processes.living).toHaveLength(1);
   await world.clock.advance(2_500);
   expect(world.processes.living).toEqual([]);
+});
+
+const localMember = {
+  find: async () => ({ term: 2, addresses: [{ port: 2379 }] }),
+  isDown: async () => false,
+};
+
+test("the agent beside the only voter registers at once after a power cut", async () => {
+  const world = new AgentWorld();
+  world.localMember = localMember;
+  const first = await world.start();
+  await world.registered(first);
+  first.kill();
+  world.bootId = "the next";
+  const { lines } = await world.start();
+  await world.clock.advance(500);
+  expect(lines).toEqual(["registered as one"]);
+});
+
+test.each([
+  ["only the original is beside the only voter", localMember, undefined, "/data"],
+  ["only the copy is beside the only voter", undefined, localMember, "/data"],
+  ["it has another path on the only voter's machine", localMember, localMember, "/copy"],
+])("rejects the copy of a live agent if %s", async (_, ofOriginal, ofCopy, path) => {
+  const world = new AgentWorld();
+  const { disk } = world;
+  world.localMember = ofOriginal;
+  await world.registered(await world.start());
+  await disk.makeFolder(path);
+  for (const name of ["agent.json", "lease.json"])
+    await writeTextFile(disk, `${path}/${name}`, (await readTextFile(disk, `/data/${name}`)) ?? "");
+  world.localMember = ofCopy;
+  world.bootId = "another machine's";
+  const { agent } = await world.start({}, path);
+  await Promise.all([
+    expect(agent.ended).rejects.toThrow("is a copy"),
+    world.clock.advance(15_000),
+  ]);
 });

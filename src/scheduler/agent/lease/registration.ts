@@ -8,6 +8,7 @@ import { keys } from "../../shared/model/keys.ts";
 import {
   type AccessRecord,
   type AgentRecord,
+  accessRecordSchema,
   agentRecordSchema,
 } from "../../shared/model/records.ts";
 import { recordOf } from "../../shared/store/record.ts";
@@ -138,7 +139,7 @@ async function registerWithNewLease(
   // processes stay, once it has registered.
   const mayHaveClaims = refusedAs !== undefined || (isSameAgent && (await guard.coversOutage?.()));
   if (!mayHaveClaims) await killOrphans();
-  await untilNameIsFree(name, dependencies);
+  await untilNameIsFree(name, access, dependencies);
   const lease = await store.grantLease(access.leaseTtlMs);
   try {
     // Save the lease before registering, so that the next agent finds it after a crash.
@@ -164,11 +165,11 @@ async function registerWithNewLease(
 
 /**
  * Waits until no record holds the name. An unchanging record may belong to a dead agent whose lease
- * has not expired yet. A record written from this directory since boot is deleted immediately,
- * because no other process can own it.
+ * has not expired yet. The record of this agent's predecessor is deleted immediately.
  */
 async function untilNameIsFree(
   name: string,
+  access: AccessRecord,
   dependencies: RegistrationDependencies,
 ): Promise<void> {
   const { store, clock, log, folder, signal } = dependencies;
@@ -177,7 +178,7 @@ async function untilNameIsFree(
   const { key, modRevision } = first;
   const remove = () => store.commit([{ key, modRevision }], [{ delete: key }]);
   const isOurs = identityOf(first) === folder.identity;
-  if (isOurs && (await folder.readLease())?.isOfThisBoot === true) {
+  if (isOurs && (await isOfPredecessor(name, access, dependencies))) {
     await remove();
     return;
   }
@@ -200,6 +201,23 @@ async function untilNameIsFree(
     const copy = isOurs ? ". This data directory is a copy of that agent's: remove the copy" : "";
     throw new NameTakenError(nameTakenMessage(name, entry) + copy);
   }
+}
+
+/**
+ * Whether a record with this directory's identity was written from this very directory, whose lock
+ * this process holds, instead of from a copy. A new boot ID can mean a reboot or a cloned machine.
+ * Only one machine can have the only voter, however, so two agents beside it share their machine.
+ */
+async function isOfPredecessor(
+  name: string,
+  access: AccessRecord,
+  { store, folder }: RegistrationDependencies,
+): Promise<boolean> {
+  const saved = await folder.readLease();
+  if (saved?.isOfThisBoot) return true;
+  if (saved?.isOfOtherPath || access.memberTerm === undefined) return false;
+  const [entry] = (await store.readKeys([keys.access(name)])).entries;
+  return (entry && recordOf(accessRecordSchema, entry))?.memberTerm !== undefined;
 }
 
 async function readAgent(name: string, store: Store): Promise<Entry | undefined> {
