@@ -5,9 +5,13 @@
 // Throughout the run, a slot must not have two live processes unless its worker allows that. After
 // all faults are healed, exactly the desired instances must be running within a time limit, and
 // the reported status must agree with them.
+//
+// Every fifth seed instead has only faults that leave the processes alive, including losses of the
+// quorum. A site must then answer its visitors on every machine at all times.
 
 import { Random } from "../../src/base/random.ts";
 import type { InstanceOptions } from "../../src/scheduler/agent/instance/types.ts";
+import { cutOffPolicy } from "../../src/scheduler/shared/model/cut-off-policy.ts";
 import { keys, prefixes } from "../../src/scheduler/shared/model/keys.ts";
 import { appOf } from "../../src/scheduler/shared/model/names.ts";
 import { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
@@ -23,6 +27,7 @@ import { LatePlans } from "./late-plans.ts";
 import { findFalseReport } from "./reported-status.ts";
 import { findStrayListing } from "./routing.ts";
 import { SimMachine } from "./sim-machine.ts";
+import { Visitors, visitedSite } from "./visitors.ts";
 import { Workload } from "./workload.ts";
 
 export interface SchedulerSeedOptions {
@@ -50,6 +55,10 @@ const faultKinds = [
   ...(["cut", "cut", "pause", "slow", "slow", "kill", "kill"] as const),
   ...(["power", "wall", "forget", "drain", "users"] as const),
 ];
+const controlFaultKinds = ["quorum", "quorum", "cut", "pause", "slow", "kill", "forget"] as const;
+/** The time that the visited site gets to start before the first fault. */
+const warmUpMs = 30_000;
+const visitIntervalMs = 100;
 const safetyMs = 150_000;
 /**
  * Time limit for convergence after healing. It allows for two lease TTLs, elections, rolling
@@ -98,6 +107,7 @@ class SchedulerWorld {
   readonly #operations: Random | undefined;
   /** Only every fourth seed has an app. */
   readonly #app: AppWorkload | undefined;
+  readonly #visitors: Visitors | undefined;
   #leader: string | undefined;
   #isHealed = false;
 
@@ -133,10 +143,19 @@ class SchedulerWorld {
       machine.loss = random.pick([0, 0, 0.01, 0.05]);
       return machine;
     });
+    if (seed % 5 === 0) {
+      this.#visitors = new Visitors(this.#machines);
+      this.#workload.addSite(visitedSite);
+      for (const { processes } of this.#machines) processes.startTakesMs.set(visitedSite, 12_000);
+    }
   }
 
   async run(): Promise<void> {
     for (const machine of this.#machines) await machine.start();
+    if (this.#visitors) {
+      await this.#runUntil(warmUpMs);
+      this.#visit(this.#visitors);
+    }
     this.#scheduleDisruption();
     this.#scheduleExits();
     if (this.#operations) this.#scheduleOperation(this.#operations);
@@ -187,7 +206,7 @@ class SchedulerWorld {
       const text = `${id} started on ${machine} although it already has a result, so the job would run twice`;
       this.#report({ property: "jobs run once", text });
     }
-    if (spec.whenCutOff !== "stop") return;
+    if (cutOffPolicy(spec) !== "stop") return;
     for (const other of this.#machines) {
       if (other.processes.find(worker, slot) === undefined) continue;
       const text = `${id} started on ${machine} while it is still running on ${other.name}`;
@@ -199,6 +218,11 @@ class SchedulerWorld {
     if (!violation) return;
     this.violation ??= violation;
     this.eventLog.note("checker", () => `${violation.property}: ${violation.text}`);
+  }
+
+  #visit(visitors: Visitors): void {
+    this.#report(visitors.visit(this.queue.nowMs));
+    this.queue.schedule(visitIntervalMs, () => this.#visit(visitors));
   }
 
   #scheduleDisruption(): void {
@@ -239,7 +263,7 @@ class SchedulerWorld {
     const durationMs = random.chance(0.5)
       ? random.between(100, 5_000)
       : random.between(5_000, 45_000);
-    const kind = random.pick(faultKinds);
+    const kind = this.#visitors ? random.pick(controlFaultKinds) : random.pick(faultKinds);
     this.eventLog.note(machine.name, () => `${kind}, for ${durationMs} ms`);
     const later = (end: () => void) =>
       this.queue.schedule(durationMs, () => {
@@ -248,6 +272,10 @@ class SchedulerWorld {
         end();
       });
     switch (kind) {
+      case "quorum":
+        for (const one of this.#machines) one.cut();
+        for (const one of this.#machines) later(() => one.heal());
+        break;
       case "cut":
         machine.cut();
         later(() => machine.heal());
@@ -297,6 +325,7 @@ class SchedulerWorld {
       for (const { processes } of this.#machines) {
         for (const process of processes.living) {
           const { worker, slot } = process;
+          if (worker === visitedSite) continue;
           if (appOf(worker) === simulatedApp) {
             const exitCode = this.#app?.exitCodeOf(process);
             if (exitCode !== undefined) processes.exit(worker, slot, exitCode);

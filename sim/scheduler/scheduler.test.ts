@@ -6,7 +6,7 @@ import { byLength, isShort } from "../../test/support/length.ts";
 import { lastTestedSeed } from "../tested-seeds.ts";
 import { runSchedulerSeed } from "./scheduler-world.ts";
 
-const maxSeeds = byLength({ short: 1, full: 4, long: lastTestedSeed.scheduler });
+const maxSeeds = byLength({ short: 1, full: 5, long: lastTestedSeed.scheduler });
 
 it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runSchedulerSeed(3, { recordsEvents: true });

@@ -9,6 +9,8 @@ import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import type { Timer } from "../../src/io/time/clock.ts";
 import { Agent, type AgentDependencies } from "../../src/scheduler/agent/agent.ts";
 import { AgentDirectory } from "../../src/scheduler/agent/directory/agent-directory.ts";
+import type { Route } from "../../src/scheduler/agent/forwarder/address-table.ts";
+import { mergeRoutes } from "../../src/scheduler/agent/forwarder/forwarder-link.ts";
 import type { CreateInstance, InstanceOptions } from "../../src/scheduler/agent/instance/types.ts";
 import type { Guard } from "../../src/scheduler/agent/lease/lease-watchdog.ts";
 import {
@@ -71,6 +73,8 @@ export class SimMachine {
   readonly name: string;
   readonly processes: WatchedProcesses;
   readonly time: MachineTime;
+  /** The routes of the forwarder, which outlives the agent. */
+  readonly routes = new Map<string, Route>();
   /** Probability that a reply from the store is lost. */
   loss = 0;
   /**
@@ -108,6 +112,12 @@ export class SimMachine {
 
   get isLeading(): boolean {
     return this.#running?.planner.isLeading ?? false;
+  }
+
+  /** Whether the agent is running and gets timely replies from the store. */
+  get isInContact(): boolean {
+    const running = this.#running;
+    return !!running && !running.life.isPaused && !running.client.isCut && this.slowMs === 0;
   }
 
   async start(): Promise<void> {
@@ -151,7 +161,11 @@ export class SimMachine {
         log,
         ...(releases && { releases }),
         guard: this.#guard,
-        traffic: fakeTraffic(name, { store: client, clock, log: silentLogger }),
+        traffic: fakeTraffic(
+          name,
+          { store: client, clock, log: silentLogger },
+          this.#connectForwarder(),
+        ),
         orphans: this.processes.orphans,
         machine: { read: () => idleMachine },
         createInstance: throughLife(this.processes.creatorBy(clock), life),
@@ -184,6 +198,7 @@ export class SimMachine {
     this.kill();
     this.#guardTimer?.cancel();
     this.processes.endWhere(() => true);
+    this.routes.clear();
   }
 
   pause(): void {
@@ -200,6 +215,16 @@ export class SimMachine {
 
   heal(): void {
     this.#running?.client.heal();
+  }
+
+  /** Returns the receiver of a new agent's routes. Its first list replaces all earlier routes. */
+  #connectForwarder(): (changes: readonly Route[]) => void {
+    let isFirst = true;
+    return (changes) => {
+      if (isFirst) this.routes.clear();
+      isFirst = false;
+      mergeRoutes(this.routes, changes);
+    };
   }
 }
 

@@ -53,12 +53,21 @@ function initialWorkers(random: Random): WorkerSpecInput[] {
 export class Workload {
   readonly #store: MemoryStore;
   readonly #random: Random;
+  #site: string | undefined;
 
   constructor(store: MemoryStore, random: Random) {
     this.#store = store;
     this.#random = random;
     for (const input of initialWorkers(random))
       this.#write(input.name, workerSpecSchema.parse(input));
+  }
+
+  /** Adds a site with default settings, which the users leave alone. */
+  addSite(name: string): void {
+    const count = this.#random.between(1, 2);
+    const site = { name, run, count, expose: { port: 83 }, update: { order: "start-first" } };
+    this.#site = name;
+    this.#write(name, workerSpecSchema.parse(site));
   }
 
   /** Makes one random change to a worker and returns its description for the event log. */
@@ -134,7 +143,9 @@ export class Workload {
 
   get records(): WorkerRecord[] {
     const { entries } = this.#store.read(["scheduler/workers/"]);
-    return entries.map(({ value }) => JSON.parse(Buffer.from(value).toString()));
+    return entries
+      .map(({ value }) => JSON.parse(Buffer.from(value).toString()))
+      .filter(({ spec }) => spec.name !== this.#site);
   }
 
   #write(name: string, spec: WorkerRecord["spec"], before?: WorkerRecord): void {

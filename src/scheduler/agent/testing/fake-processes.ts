@@ -23,6 +23,7 @@ export interface FakeProcess extends RunRecord {
    * Time from the stop signal to the exit. The process is killed if its grace period is shorter.
    */
   stopTakesMs: number;
+  isReady: boolean;
 }
 
 const restartMs = 500;
@@ -35,6 +36,8 @@ export class FakeProcesses {
   #nextPort = 14_000;
   /** The `stopTakesMs` of processes that are started from now on. */
   stopTakesMs = 10;
+  /** The time until a process is ready, by worker. The default is 0. */
+  readonly startTakesMs = new Map<string, number>();
   started = 0;
 
   constructor(clock: Clock) {
@@ -124,7 +127,14 @@ export class FakeProcesses {
       startedAt: this.#clock.wallNow(),
       restarts: 0,
       stopTakesMs: this.stopTakesMs,
+      isReady: !this.startTakesMs.has(worker),
     };
+    if (!process.isReady) {
+      this.#clock.setTimer(this.startTakesMs.get(worker) ?? 0, () => {
+        process.isReady = true;
+        this.#instances.get(options.folder)?.noteReady(process.pid);
+      });
+    }
     this.#byFolder.set(options.folder, process);
     return process;
   }
@@ -189,8 +199,8 @@ class FakeInstance implements Instance {
 
   #begin(): void {
     if (!this.#host.mayBegin()) return this.noteKilled();
-    const { pid, ports } = this.#world.processes.begin(this.#options);
-    this.#set({ phase: "running", ready: true, pid, ...(ports && { ports }) });
+    const { pid, ports, isReady } = this.#world.processes.begin(this.#options);
+    this.#set({ phase: "running", ready: isReady, pid, ...(ports && { ports }) });
   }
 
   async adopt(): Promise<boolean> {
@@ -201,8 +211,8 @@ class FakeInstance implements Instance {
       processes.end(folder);
       return false;
     }
-    const { pid, ports } = found;
-    this.#set({ phase: "running", ready: true, pid, ...(ports && { ports }) });
+    const { pid, ports, isReady } = found;
+    this.#set({ phase: "running", ready: isReady, pid, ...(ports && { ports }) });
     return true;
   }
 
@@ -251,6 +261,10 @@ class FakeInstance implements Instance {
 
   receive(message: WorkerMessage): void {
     if (message.type === "progress") this.#set({ ...this.facts, progress: message.value ?? 0 });
+  }
+
+  noteReady(pid: number): void {
+    if (this.facts.pid === pid && !this.#isStopped) this.#set({ ...this.facts, ready: true });
   }
 
   noteExit(exitCode: number): void {
