@@ -1,8 +1,10 @@
 // Follows docs/apps/servers.md on servers under real systemd, with certificates from Pebble.
 // While the site has visitors and a schedule, each server loses its power, one is cut off from the
-// others, one is replaced, and all are upgraded.
+// others, the private network fails, one is shut down, one is replaced, and all are upgraded.
+
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "vitest";
 import { skipAfterFailure, useFolder } from "../support/hooks.mjs";
 import { domain, shopIn } from "./cluster/shop.mjs";
@@ -63,6 +65,34 @@ test("a server that visitors reach, but the others do not, harms neither", async
     await shop.expectMembers("one", voters(founders));
     await shop.expectSite("one");
     on("two", "portal agents rebalance --wait");
+  });
+});
+
+test("every server keeps serving while the private network is down", async () => {
+  await shop.underLoad(founders, maxFailingMs, async () => {
+    for (const name of founders) centre.disconnect(name, ["private"]);
+    // The agents' leases last a minute.
+    await sleep(70_000);
+  });
+  await shop.underLoad(founders, 0, async () => {
+    on("two", "systemctl restart portal-agent; sleep 5");
+    for (const name of founders) await shop.expectSite(name);
+    for (const name of founders) centre.reconnect(name);
+    await shop.expectMembers("one", voters(founders));
+    for (const name of founders) await centre.machines.one.until(`portal agents show ${name}`);
+    await centre.machines.one.until("portal agents rebalance --wait");
+  });
+});
+
+test("a reboot and a stop of the apps' unit fail no visit", async () => {
+  await shop.underLoad(founders, 0, async () => {
+    await centre.machines.three.powerOff();
+    await centre.powerOn("three");
+    await shop.expectSite("three");
+    on("three", "systemctl stop portal-apps; sleep 12; systemctl start portal-agent");
+    await shop.expectSite("three");
+    await shop.expectMembers("three", voters(founders));
+    await centre.machines.three.until("portal agents rebalance --wait");
   });
 });
 
