@@ -3,6 +3,7 @@
 // The simulator must find each bug within its stated number of seeds.
 
 import { InstanceTraffic } from "../../src/scheduler/agent/traffic/instance-traffic.ts";
+import { LostEndpoints } from "../../src/scheduler/agent/traffic/lost-endpoints.ts";
 import { PlanBuilder } from "../../src/scheduler/planner/plan/plan-builder.ts";
 import type { Condition } from "../../src/scheduler/shared/store/store.ts";
 import { MemoryClient } from "../../src/scheduler/shared/store/testing/memory-client.ts";
@@ -81,6 +82,12 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
     name: "an agent keeps the endpoint of a finished order",
     maxSeeds: 10,
     plant: () => replaceMethod(InstanceTraffic, "close", () => () => {}),
+  },
+  {
+    name: "an agent drops its route to a web process whose agent is lost",
+    maxSeeds: 100,
+    likelySeed: 5,
+    plant: () => replaceMethod(LostEndpoints, "note", () => () => {}),
   },
   {
     name: "the planner never stops an instance",

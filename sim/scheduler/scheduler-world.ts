@@ -146,7 +146,7 @@ class SchedulerWorld {
     if (seed % 5 === 0) {
       this.#visitors = new Visitors(this.#machines);
       this.#workload.addSite(visitedSite);
-      for (const { processes } of this.#machines) processes.startTakesMs.set(visitedSite, 12_000);
+      for (const { processes } of this.#machines) processes.startTakesMs.set(visitedSite, 25_000);
     }
   }
 
@@ -273,8 +273,10 @@ class SchedulerWorld {
       });
     switch (kind) {
       case "quorum":
-        for (const one of this.#machines) one.cut();
-        for (const one of this.#machines) later(() => one.heal());
+        for (const one of this.#machines) {
+          one.cut();
+          this.queue.schedule(durationMs + random.between(0, 15_000), () => one.heal());
+        }
         break;
       case "cut":
         machine.cut();

@@ -73,8 +73,8 @@ export class SimMachine {
   readonly name: string;
   readonly processes: WatchedProcesses;
   readonly time: MachineTime;
-  /** The routes of the forwarder, which outlives the agent. */
-  readonly routes = new Map<string, Route>();
+  /** The routes of the forwarder, which outlives the agent. The next agent replaces the map. */
+  routes = new Map<string, Route>();
   /** Probability that a reply from the store is lost. */
   loss = 0;
   /**
@@ -221,7 +221,7 @@ export class SimMachine {
   #connectForwarder(): (changes: readonly Route[]) => void {
     let isFirst = true;
     return (changes) => {
-      if (isFirst) this.routes.clear();
+      if (isFirst) this.routes = new Map();
       isFirst = false;
       mergeRoutes(this.routes, changes);
     };

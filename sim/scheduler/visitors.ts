@@ -14,6 +14,8 @@ export class Visitors {
   readonly #machines: readonly SimMachine[];
   /** When each machine last answered, or was unable to learn where the site has moved. */
   readonly #waitingSinceMs = new Map<SimMachine, number>();
+  /** The route tables that have answered. A new agent cannot know a record that has already expired. */
+  readonly #informed = new WeakSet<SimMachine["routes"]>();
 
   constructor(machines: readonly SimMachine[]) {
     this.#machines = machines;
@@ -27,8 +29,9 @@ export class Visitors {
     );
     if (failing.length === this.#machines.length) return { property, text: "no machine answers" };
     for (const machine of this.#machines) {
-      if (!failing.includes(machine) || !machine.isInContact)
-        this.#waitingSinceMs.set(machine, nowMs);
+      if (!failing.includes(machine)) this.#informed.add(machine.routes);
+      const mustAnswer = machine.isInContact && this.#informed.has(machine.routes);
+      if (!failing.includes(machine) || !mustAnswer) this.#waitingSinceMs.set(machine, nowMs);
       else if (nowMs > (this.#waitingSinceMs.get(machine) ?? 0) + maxWaitMs)
         return { property, text: `${machine.name} has no route to a process that is ready` };
     }
