@@ -86,7 +86,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
     name: "an agent drops its route to a web process whose agent is lost",
     maxSeeds: 100,
-    likelySeed: 5,
+    likelySeed: 20,
     plant: () => replaceMethod(LostEndpoints, "note", () => () => {}),
   },
   {

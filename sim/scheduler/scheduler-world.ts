@@ -57,7 +57,7 @@ const faultKinds = [
 ];
 const controlFaultKinds = ["quorum", "quorum", "cut", "pause", "slow", "kill", "forget"] as const;
 /** The time that the visited site gets to start before the first fault. */
-const warmUpMs = 30_000;
+const warmUpMs = 55_000;
 const visitIntervalMs = 100;
 const safetyMs = 150_000;
 /**
