@@ -156,7 +156,9 @@ function stopSurplus(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   // When a lost agent returns, its instance is older than the replacement, but not yet reported.
   const rankOf = ({ slot }: Allocation | Exit) => {
     const it = worker.slots.get(slot);
-    return it && isReady(it) ? 0 : (it?.claim?.entry.createRevision ?? Number.MAX_SAFE_INTEGER);
+    return it && isResponsive(it)
+      ? 0
+      : (it?.claim?.entry.createRevision ?? Number.MAX_SAFE_INTEGER);
   };
   if (servesUntilReplaced(spec)) current.sort((a, b) => rankOf(a) - rankOf(b));
   const surplus = new Set(current.slice(wanted).map(({ slot }) => slot));
