@@ -50,7 +50,7 @@ export function agentCommand(cli: Cli, program: Command): Command {
     details: [
       "Registers this machine, starts and stops the workers that the scheduler places on it, and reports their status.",
       "Ctrl-C stops the workers, as does a shutdown under systemd. After SIGTERM or a crash, they keep running for --lease-ttl. If you restart the agent within",
-      "that time with the same --data-dir, it adopts them. Otherwise they stop and are rescheduled on other agents.",
+      "that time with the same --data-dir, it adopts them. Otherwise they stop and are rescheduled on other agents. Web processes keep serving for five minutes.",
     ].join(" "),
     examples: [
       "portal agent",

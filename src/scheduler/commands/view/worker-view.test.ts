@@ -175,3 +175,9 @@ test("why reports a failed run even if its last instance has succeeded", async (
   const why = await readWhy(store as Store, "demo", now);
   expect(why?.reasons).toEqual(["The last run failed: at-5."]);
 });
+
+test("the specification shows the default of whenCutOff wherever that is stop", () => {
+  expect(view(worker())?.spec.whenCutOff).toBe("stop");
+  const web = worker({ site: {}, update: { order: "start-first" } });
+  expect(view(web)?.spec).not.toHaveProperty("whenCutOff");
+});
