@@ -22,6 +22,14 @@ test("takes the token's app, and never overwrites a file", async () => {
   expect(readFileSync(join(directory, "portal.yaml"), "utf8")).toBe("mine");
 });
 
+test("names a missing step instead of writing an empty command", async () => {
+  const { token, write } = await project("unknown");
+  write("package.json", '{ "scripts": { "start": "ng serve" } }');
+  expect(await succeed("init", token)).toMatch(/cannot be deployed yet.*development server/);
+  await succeed("secrets set A=1", token);
+  expect(await fail("deploy", token)).toContain("processes: is missing");
+});
+
 test("turns a site and its siblings into an app that loses nothing", async () => {
   const { token, directory, configure } = await project("old");
   const deploy = (name: string, flags: string, secrets = "") =>

@@ -58,13 +58,16 @@ export async function init(
     run.cli.note(`Could not ask a server whether it already runs ${app}: ${error.message}`);
     return undefined;
   });
-  const { settings, notes } = adopted ?? detect(directory, domains);
-  const text = render({ app, ...settings, ...(domains.length > 0 && { domains }) });
+  const { settings, notes, missingStep } = adopted ?? detect(directory, domains);
+  const text =
+    render({ app, ...settings, ...(domains.length > 0 && { domains }) }) +
+    (missingStep ? `\n# ${missingStep}\n# processes:\n#   web: COMMAND\n` : "");
   await writeFile(file, text, { flag: "wx" }).catch((error: unknown) => {
     throw new OperationError(`cannot write ${file}: ${errorText(error)}`);
   });
   const lacksDomain = !adopted && domains.length === 0;
   const all = [
+    ...(missingStep ? [`The file cannot be deployed yet. ${missingStep}`] : []),
     ...(lacksDomain ? ["Enter your site's name under `domains`."] : []),
     ...(hasUrlPassword(text)
       ? ["A command contains a password. Move it into a secret before you commit the file."]
