@@ -286,6 +286,7 @@ export const packageOwners = {
   "@smithy/core": ["operations/backup"],
   zod: ["scheduler", "operations/key-files", "dashboard", "micro"],
   croner: ["scheduler"],
+  semver: ["scheduler"],
   tar: ["io"],
   ws: ["store/api"],
   fastify: ["scheduler/transfer", "dashboard", "cli"],
