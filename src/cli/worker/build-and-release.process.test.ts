@@ -81,6 +81,26 @@ processes: { main: { run: sleep 1000, update: { healthyMs: 1500 } } }`;
   }
 });
 
+test("a deploy warns of another version of Node, and names it if the build fails", async () => {
+  const deployWith = async (build: string) => {
+    writeTree(join(root, "engines"), {
+      "package.json": '{ "engines": { "node": ">=99" } }',
+      "portal.yaml": `app: engines
+build: ${build}
+processes: { main: { run: sleep 1000, update: { healthyMs: 1500 } } }`,
+    });
+    const { io, out, err } = testIo({ env: { PORTAL_ENDPOINTS: portal.endpoints.join() } });
+    const file = join(root, "engines/portal.yaml");
+    return { exitCode: await runCommandLine(["deploy", "--file", file], io), out, err };
+  };
+  const working = await deployWith("echo built");
+  expect(working.exitCode).toBe(0);
+  expect(working.out()).toMatch(/warning: .*Node >=99, but `node` .* is \d+\..*build \| built/s);
+  const failing = await deployWith("seq 100; exit 1");
+  expect(failing.exitCode).toBe(1);
+  expect(failing.err()).toMatch(/the build command failed.*Node >=99.*install that version/);
+});
+
 test.each(["build", "release"])(
   "a %s command that hangs fails the deploy with its redacted output",
   async (step) => {

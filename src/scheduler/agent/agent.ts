@@ -71,6 +71,7 @@ export interface AgentDependencies extends StoreDependencies {
   readonly localMember?: LocalMemberFinder;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
+  readonly checkRuntimes?: AssignmentDependencies["checkRuntimes"];
   readonly appUsers?: AssignmentDependencies["appUsers"];
   /** Installs artifacts. It may be omitted if no order has one. */
   readonly releases?: Pick<Releases, "open" | "prune" | "close">;

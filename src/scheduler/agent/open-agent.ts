@@ -25,6 +25,7 @@ import { EventWriter } from "../shared/store/event-writer.ts";
 import type { Store, StoreDependencies } from "../shared/store/store.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { serveSuspensions } from "./app-suspension.ts";
+import { createCheckRuntimes } from "./assignment/check-runtimes.ts";
 import { ownedChannels } from "./assignment/owned-channels.ts";
 import { socketNameLength } from "./assignment/worker-channel.ts";
 import type { CompanionDependencies } from "./companion/companion.ts";
@@ -119,6 +120,10 @@ export async function openAgent(
       ...{ store, log, clock, disk, folder, requestLogs },
       releases: openReleases(options.name, folder, { store, clock, log, reserve }),
       appUsers: options.isolatesApps ? new AppUsers(dataFolder) : undefined,
+      checkRuntimes: createCheckRuntimes(
+        { environment: sharedEnvironment(options) },
+        { disk: realReleaseSystem.disk, processes },
+      ),
       createInstance: createInstances(
         { environment: sharedEnvironment(options), portRange: options.portRange },
         { ...common, reserve, controlGroups, network: systemNetwork },

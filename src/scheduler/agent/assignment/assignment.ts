@@ -28,7 +28,7 @@ import {
   type Occupant,
   transition,
 } from "./assignment-state.ts";
-import { buildRelease } from "./build-release.ts";
+import { type BuildDependencies, buildRelease } from "./build-release.ts";
 import { findPreviousOrder, hasExitedBefore } from "./earlier-runs.ts";
 import { EnvironmentError, EnvironmentWait, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
@@ -56,6 +56,7 @@ export interface AssignmentDependencies extends StoreDependencies {
   readonly folder: AgentDirectory;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
+  readonly checkRuntimes?: BuildDependencies["checkRuntimes"];
   readonly appUsers?: { prepare(user: string): Promise<void> } | undefined;
   readonly releases?: Pick<Releases, "open"> | undefined;
   readonly tails: LogTails;

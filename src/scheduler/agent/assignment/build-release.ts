@@ -15,6 +15,7 @@ import type { StoreDependencies } from "../../shared/store/store.ts";
 import type { AgentDirectory } from "../directory/agent-directory.ts";
 import type { CreateInstance, InstanceOptions, InstanceOutcome } from "../instance/types.ts";
 import type { BuildStep } from "../releases/releases.ts";
+import type { CheckRuntimes } from "./check-runtimes.ts";
 import { EnvironmentError, resolveVariables } from "./environment.ts";
 import type { LogTails } from "./log-tails.ts";
 
@@ -22,6 +23,7 @@ export interface BuildDependencies extends StoreDependencies<"readKeys"> {
   readonly folder: AgentDirectory;
   readonly createInstance: CreateInstance;
   readonly tails: LogTails;
+  readonly checkRuntimes?: CheckRuntimes | undefined;
 }
 
 const defaultTimeoutMs = 1_800_000;
@@ -46,11 +48,14 @@ export function buildRelease(
     const variables = await readVariables(spec, signal, dependencies);
     const environment = { ...variables, PORTAL_WORKER: worker };
     const job = { worker, slot, generation, spec, environment, fencingToken: 0, restartsAsked: 0 };
-    const outcome = await dependencies.folder.useExclusively(worker, slot, (folder) =>
-      runJob({ ...job, folder }, signal, dependencies),
-    );
-    if (!outcome?.succeeded)
-      throw new BuildError(outcome?.message ?? "cancelled", outcome?.lastLines);
+    await dependencies.folder.useExclusively(worker, slot, async (folder) => {
+      const code = { release: path, directory: own.directory };
+      const mismatches = (await dependencies.checkRuntimes?.({ ...job, folder }, code)) ?? [];
+      const outcome = await runJob({ ...job, folder }, signal, dependencies);
+      if (outcome?.succeeded) return;
+      const why = [outcome?.message ?? "cancelled", ...mismatches].join(". ");
+      throw new BuildError(why, outcome?.lastLines);
+    });
     // The release must not be marked as complete while a power failure could still lose its files.
     const { syncFileSystem } = await import("../../../io/archive/unpack-archive.ts");
     if (platform.hasFileSystemSync) await syncFileSystem(path);
