@@ -19,7 +19,7 @@ const kindOfImport = new Map([
 ]);
 
 /** The folders of test/ whose tests need more than Node. Each declares its own Vitest projects. */
-export const suites = ["interop", "install", "platforms", "deploy", "soak"];
+export const suites = ["interop", "install", "generators", "platforms", "deploy", "soak"];
 
 /** Reports whether a file is one of the tests that need only Node. */
 export function isTestFile(path) {
