@@ -1,6 +1,7 @@
 // The client for Portal and etcd. It owns its connections and two shared streams, one for watches
 // and one for lease renewals, and closes them in `close`.
 
+import { assert } from "../base/assert.ts";
 import { hint, Kind } from "../base/options/option-rules.ts";
 import { findStrayAddress } from "../base/options/stray-address.ts";
 import { StatusError } from "../base/status.ts";
@@ -77,6 +78,8 @@ export interface ClientDependencies {
   readonly transport?: Transport;
   /** @internal The time without calls after which the connection is closed until the next call. */
   readonly idleTimeoutMs?: number;
+  /** @internal Allows `setEndpoints`. */
+  readonly hasChangingEndpoints?: boolean;
   /**
    * The clock for timeouts and lease expiry. It should keep advancing while the machine is
    * suspended.
@@ -207,6 +210,14 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
     await this.close();
   }
 
+  /** @internal Replaces the endpoints. Watches and leases continue, as they do in a failover. */
+  setEndpoints(next: readonly string[]): void {
+    const { caller, endpoints } = this.#connections;
+    assert(caller.transport.setEndpoints !== undefined, "the client's endpoints are fixed");
+    caller.transport.setEndpoints(next);
+    endpoints.splice(0, endpoints.length, ...next);
+  }
+
   /** @internal Silences the current watches and live copies. Their readers get no error. */
   dropWatches(): void {
     this.#connections.multiplexer.removeAll();
@@ -246,7 +257,7 @@ function expandEndpoints(
 }
 
 interface Connections extends SharedConnections {
-  readonly endpoints: readonly string[];
+  readonly endpoints: string[];
   readonly keepAlive: KeepAlive;
 }
 
@@ -264,6 +275,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       connectTimeoutMs: options.connectTimeoutMs ?? defaultConnectTimeoutMs,
       maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? defaultMaxReceiveMessageBytes,
       idleTimeoutMs: dependencies.idleTimeoutMs,
+      hasChangingEndpoints: dependencies.hasChangingEndpoints,
       token: () => tokens?.current,
     });
   const timeoutMs = toTimeLimitMs(options.timeoutMs ?? defaultTimeoutMs);

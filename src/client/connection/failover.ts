@@ -66,7 +66,7 @@ interface TrackedCall {
 }
 
 export class Failover {
-  readonly #targets: readonly string[];
+  #targets: readonly string[];
   readonly #dependencies: FailoverDependencies;
   readonly #calls = new Set<TrackedCall>();
   /** Channels to members that the client has left, which still have calls in flight. */
@@ -141,8 +141,17 @@ export class Failover {
     }
   }
 
+  /** Moves to the first reachable one of `targets`, and uses no other member from then on. */
+  setTargets(targets: readonly string[]): void {
+    if (this.#isClosed) return;
+    this.#targets = targets;
+    this.#checking?.abort();
+    this.#moveTo(this.#dependencies.openChannel(targets));
+  }
+
   /** Checks the current member in the background, unless a check is already running. */
   check(patienceMs = maxPatienceMs, isUnfit = false): void {
+    if (this.#targets.length < 2) return;
     // A channel that has no connection already tries the other endpoints.
     if (this.#checking || this.#channel.state !== "READY") return;
     const { clock } = this.#dependencies;
@@ -193,7 +202,7 @@ export class Failover {
       ...rivals.map((rival) => this.#untilServing(rival, signal)),
     ]);
     if (winner === current) this.#resendAfterElection();
-    else if (winner !== undefined && !this.#isClosed) this.#moveTo(winner);
+    else if (winner !== undefined && !signal.aborted) this.#moveTo(winner);
     for (const rival of rivals) if (rival !== this.#channel) void rival.close();
     searchEnd.abort();
   }

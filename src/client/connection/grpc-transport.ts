@@ -31,6 +31,7 @@ export interface TransportOptions {
   readonly tls: TlsOptions | undefined;
   readonly holdsProcess?: boolean;
   readonly idleTimeoutMs?: number | undefined;
+  readonly hasChangingEndpoints?: boolean | undefined;
   readonly connectTimeoutMs: number;
   readonly maxReceiveMessageBytes: number;
   /** Returns the client's current auth token, if it has one. */
@@ -72,14 +73,17 @@ export function connectTransport(options: TransportOptions): Transport {
     const resolvers = { members: firstUntil(order, searchEnd) };
     return new Channel(`members:///${order}`, { ...channelOptions, resolvers });
   };
-  if (new Set(targets).size < 2) return transportOver(openChannel(targets));
+  if (new Set(targets).size < 2 && !options.hasChangingEndpoints)
+    return transportOver(openChannel(targets));
   const failover = new Failover(targets, {
     clock: systemClock,
     openChannel,
     probe: (channel, signal) => probe(channel, signal, options.token?.()),
   });
+  const setEndpoints = (texts: readonly string[]) =>
+    failover.setTargets(texts.map(parseEndpoint).map(channelTarget));
   // The stubs need only `start`, `keepsOrder` and `close` of a channel.
-  return { ...transportOver(failover as unknown as Channel), failover };
+  return { ...transportOver(failover as unknown as Channel), failover, setEndpoints };
 }
 
 /** Resolves to the first of the targets, and to all of them once `signal` has aborted. */
@@ -139,8 +143,10 @@ export interface Transport {
   readonly cluster: RpcClient<ClusterDefinition>;
   readonly maintenance: RpcClient<MaintenanceDefinition>;
   readonly auth: RpcClient<AuthDefinition>;
-  /** Present if the transport has several endpoints. */
+  /** Present if the transport has several endpoints, or may get them. */
   readonly failover?: Failover;
+  /** Present together with `failover`. The schemes do not change whether TLS is used. */
+  setEndpoints?(endpoints: readonly string[]): void;
   /** Whether the server executes writes in the order in which they are sent, once it is connected. */
   keepsOrder?(): boolean | undefined;
   /** Fails the calls in flight with CANCELLED and closes the connections. */
