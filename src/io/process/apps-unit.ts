@@ -23,7 +23,7 @@
 
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdir, readdir } from "node:fs/promises";
+import { mkdir, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { ControlGroup, cgroupRoot, systemControlGroups } from "./control-groups.ts";
@@ -47,7 +47,15 @@ export async function openAppsUnit(name: string) {
   // A process may exit meanwhile.
   for (const pid of await new ControlGroup(folders[0] as string).pids())
     await add(pid).catch(() => {});
+  // Only cgroup v2 has these files.
+  await protectCompanions(join(cgroupRoot, path)).catch(() => {});
   return { add, controlGroups: systemControlGroups({ delegated: path }) };
+}
+
+/** Passes the unit's MemoryLow= to the subgroup of the forwarder and the guard. */
+async function protectCompanions(folder: string): Promise<void> {
+  await writeFile(join(folder, "cgroup.subtree_control"), "+memory", { flag: "r+" });
+  await writeFile(join(folder, "shared/memory.low"), "max", { flag: "r+" });
 }
 
 /** Whether this process belongs to a service of a systemd that is shutting the machine down. */

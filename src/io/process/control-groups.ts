@@ -90,15 +90,24 @@ export class ControlGroup {
     return text.split("\n").filter(Boolean).map(Number);
   }
 
-  /** Returns how many processes in the group the OOM killer has killed. */
-  async outOfMemoryKills(): Promise<number> {
-    const text = await readFile(join(this.path, "memory.events"), "utf8").catch(() => "");
-    return Number(/^oom_kill (\d+)$/m.exec(text)?.[1] ?? 0);
+  /** Returns how many processes in the group the OOM killer has killed, whichever memory ran out. */
+  outOfMemoryKills(): Promise<number> {
+    return this.#countMemoryEvents("oom_kill");
+  }
+
+  /** Whether the group's own limit has ever invoked the OOM killer. */
+  async hasExceededLimit(): Promise<boolean> {
+    return (await this.#countMemoryEvents("oom")) > 0;
   }
 
   /** Removes the group. It has no effect unless the group is empty. */
   async remove(): Promise<void> {
     await rmdir(this.path).catch(() => undefined);
+  }
+
+  async #countMemoryEvents(name: string): Promise<number> {
+    const text = await readFile(join(this.path, "memory.events"), "utf8").catch(() => "");
+    return Number(new RegExp(`^${name} (\\d+)$`, "m").exec(text)?.[1] ?? 0);
   }
 }
 

@@ -8,6 +8,7 @@
 // before `release`, the waiting process exits, so no unrecorded program ever runs.
 
 import { Status, StatusError } from "../../base/status.ts";
+import { setOomRole, withAppScore } from "./oom-scores.ts";
 import type { ProcessTable, TableReader } from "./process-table.ts";
 import { findUser, type RunsAs, serverIdentity } from "./run-as.ts";
 import {
@@ -46,6 +47,7 @@ export function systemProcesses(onSpawn?: OnSpawn): Processes {
 }
 
 class UnixProcesses implements Processes {
+  readonly setOomRole = setOomRole;
   readonly #reader: TableReader;
   readonly #onSpawn: OnSpawn | undefined;
   #bootId: Promise<string> | undefined;
@@ -80,7 +82,8 @@ class UnixProcesses implements Processes {
   }
 
   async run(options: CommandOptions & { readonly timeoutMs: number }): Promise<CommandResult> {
-    return runCommand(options, await this.#check(options));
+    const runsAs = await this.#check(options);
+    return runCommand({ ...options, command: await withAppScore(options.command) }, runsAs);
   }
 
   async startTimeOf(pid: number): Promise<string | undefined> {

@@ -1,5 +1,6 @@
 // The interface through which Portal starts, signals and inspects processes. See processes.ts.
 
+import type { OomRole } from "./oom-scores.ts";
 import type { ProcessTable } from "./process-table.ts";
 import type { CommandOptions, CommandResult, ExitStatus, SpawnOptions } from "./spawn.ts";
 
@@ -47,6 +48,8 @@ export interface Processes {
    * another user and may not be signalled.
    */
   signal(target: ProcessIdentity, signal: NodeJS.Signals): boolean;
+  /** Ranks a process and its later children for the OOM killer, if there is one. Never rejects. */
+  setOomRole?(pid: number, role: OomRole): Promise<void>;
   /** Returns the current process table. Concurrent callers share one scan. */
   table(): Promise<ProcessTable>;
 }
