@@ -1,12 +1,11 @@
 // Runs a worker's build command in an unpacked release. The build is a local job in the slot "build",
-// which gives it the user, limits, log and process tracking of any instance. It has no order and is
+// which gives it the user, log and process tracking of any instance. It has no order and is
 // never adopted: a starting agent kills it, and the release is then unpacked and built again.
 
 import { join } from "node:path";
 import { withResolvers } from "../../../base/async/with-resolvers.ts";
 import { platform } from "../../../io/platform/platform.ts";
 import { delay } from "../../../io/time/delay.ts";
-import { repeat } from "../../../io/time/repeat.ts";
 import { buildFailure, commandJob } from "../../shared/model/commands.ts";
 import { buildSlot as slot } from "../../shared/model/names.ts";
 import type { OrderRecord } from "../../shared/model/records.ts";
@@ -27,7 +26,6 @@ export interface BuildDependencies extends StoreDependencies<"readKeys"> {
 }
 
 const defaultTimeoutMs = 1_800_000;
-const sampleMs = 5_000;
 const readRetryMs = 2_000;
 const maxReadAttempts = 30;
 
@@ -93,7 +91,7 @@ async function readVariables(
 export async function runJob(
   options: InstanceOptions,
   signal: AbortSignal,
-  { createInstance, tails, log, clock }: BuildDependencies,
+  { createInstance, tails, log }: BuildDependencies,
 ): Promise<InstanceOutcome | undefined> {
   if (signal.aborted) return undefined;
   const hasLog = options.attachment === undefined;
@@ -110,10 +108,7 @@ export async function runJob(
   signal.addEventListener("abort", () => cancelled.resolve(undefined));
   if (hasLog) tails.follow(options, instance);
   instance.start();
-  // Without a control group, only sampling enforces the memory limit.
-  const sampling = repeat(clock, sampleMs, () => instance.sample());
   const outcome = await Promise.race([instance.ended, cancelled.promise]);
-  sampling.cancel();
   await instance.stop(0);
   if (!hasLog) return outcome;
   await tails.finish(options, instance, outcome?.succeeded === false ? "unwell" : "well");

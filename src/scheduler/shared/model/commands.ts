@@ -5,8 +5,9 @@ import { createHash } from "node:crypto";
 import { type WorkerSpec, type WorkerSpecInput, workerSpecSchema } from "./worker-spec.ts";
 
 /**
- * Returns a job that runs once with the worker's code, variables, user and data. It has the worker's
- * limits but reserves no resources, so it can be placed even when the worker fills every machine.
+ * Returns a job that runs once with the worker's code, variables, user and data. It reserves no
+ * resources, so it can be placed even when the worker fills every machine. It has no limits either,
+ * because those are sized for an instance, and a bundler or a migration can need many times as much.
  */
 export function commandJob(
   spec: WorkerSpec,
@@ -19,7 +20,6 @@ export function commandJob(
     ...{ keep, discard, dataOf, buildCommand, buildTimeoutMs },
     ...(spec.isolated && { isolated: true }),
     kind: "job",
-    resources: { ...spec.resources, cpu: 0, memoryBytes: 0 },
     placement: { labels: spec.placement.labels },
     restart: { policy: "never" },
     logs: { ...spec.logs, stderrApart: undefined },
