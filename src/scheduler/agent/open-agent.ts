@@ -59,6 +59,8 @@ export interface OpenAgentOptions extends AgentOptions {
   readonly dataFolder: string;
   /** Environment that workers inherit, after Portal's own variables are removed. */
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Returns the list that has replaced `endpoints`, if the client follows the members. */
+  readonly currentEndpoints?: () => string;
   /** Whether this agent campaigns to become the cluster's planner. */
   readonly plans: boolean;
   /** The host at which other machines reach the instances. By default it is detected. */
@@ -88,6 +90,7 @@ export async function openAgent(
   dependencies: OpenAgentDependencies,
 ): Promise<Agent> {
   const { store, log, clock = systemClock } = dependencies;
+  const { currentEndpoints = () => options.endpoints } = options;
   const dataFolder = resolve(options.dataFolder);
   const disk = systemDisk;
   const { processes, controlGroups } = await openProcesses(options, log);
@@ -126,7 +129,7 @@ export async function openAgent(
       ),
       createInstance: createInstances(
         { environment: sharedEnvironment(options), portRange: options.portRange },
-        { ...common, reserve, controlGroups, network: systemNetwork },
+        { ...common, reserve, controlGroups, currentEndpoints, network: systemNetwork },
       ),
     };
     const settings = { ...options, hasCaddy: () => hasCaddy(options.frontDoor ?? {}) };
@@ -138,7 +141,7 @@ export async function openAgent(
         : undefined,
       machine: systemMachine(dataFolder),
       guard,
-      localMember: localMemberFinder(options.endpoints, store),
+      localMember: localMemberFinder(currentEndpoints, store),
       orphans,
       openChannel: ownedChannels(folder, sockets, clock),
       openEraser: (tails) => (request) => eraseApp(request, { ...shared, tails }),

@@ -95,7 +95,10 @@ export class Companion<Contact> {
   async adopt(pid: number, signalsAs: number | undefined): Promise<void> {
     if (!Number.isInteger(pid) || pid <= 1 || pid === this.#record?.pid) return;
     const startTime = await this.#dependencies.processes.startTimeOf(pid);
-    if (startTime !== undefined) await this.#save({ pid, startTime, signalsAs });
+    if (startTime === undefined) return;
+    await this.#save({ pid, startTime, signalsAs });
+    // A process that this agent has not started has not inherited its protection.
+    await this.#dependencies.processes.setOomRole?.(pid, "service");
   }
 
   /** Kills the recorded process if it is alive, even if an earlier agent has started it. */

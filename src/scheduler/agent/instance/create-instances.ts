@@ -28,6 +28,7 @@ export interface InstancesDependencies extends ProbeDependencies {
   readonly disk: Disk;
   readonly reserve?: DiskReserve;
   readonly controlGroups?: ControlGroups | undefined;
+  readonly currentEndpoints?: () => string;
   /** Returns a random number in [0, 1). */
   readonly random?: () => number;
 }

@@ -266,6 +266,20 @@ describe("an instance", () => {
     expect(group.remove).toHaveBeenCalledOnce();
   });
 
+  test("gets the store's current endpoints at each start", async () => {
+    const world = new InstanceWorld();
+    const environment = { PORTAL_AGENT: "one", PORTAL_ENDPOINTS: "old:2379" };
+    let endpoints = "old:2379";
+    const machine = { ...world, currentEndpoints: () => endpoints };
+    (await world.create({}, { environment }, machine)).instance.start();
+    await world.advance(100);
+    endpoints = "new:2379";
+    world.processes.started[0]?.end({ exitCode: 1 });
+    await world.advance(2_000);
+    const given = world.processes.started.map((it) => it.options.environment.PORTAL_ENDPOINTS);
+    expect(given).toEqual(["old:2379", "new:2379"]);
+  });
+
   test("is restarted when it exceeds its memory limit", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create({

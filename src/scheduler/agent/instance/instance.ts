@@ -47,6 +47,8 @@ export interface InstanceDependencies extends LaunchDependencies, LogIndexerDepe
   readonly ports: Pick<PortAllocator, "assign" | "reclaim" | "release">;
   /** Returns a random number in [0, 1). */
   readonly random: () => number;
+  /** Returns the store's endpoints, which may have changed since the instance was created. */
+  readonly currentEndpoints?: () => string;
   /** The part of the agent's environment that the worker inherits. */
   readonly inherited: Readonly<Record<string, string>>;
 }
@@ -197,6 +199,8 @@ export class ProcessInstance implements Instance {
     const { readySince = Number.POSITIVE_INFINITY, lastLines } = this.#facts;
     const isRecovered = this.#dependencies.clock.wallNow() - readySince > recoveredMs;
     this.#set({ ...reading, lastLines: isRecovered ? undefined : lastLines });
+    if (await current?.run.hasLostChild())
+      this.#host.warn("the kernel killed one of its processes for lack of memory", "killed");
   }
 
   configure(values: Readonly<Record<string, string>>): void {
@@ -301,10 +305,12 @@ export class ProcessInstance implements Instance {
 
   #contextWith(ports: Ports = {}): CommandContext {
     const { environment, spec, folder } = this.#options;
+    const endpoints = environment.PORTAL_AGENT && this.#dependencies.currentEndpoints?.();
     return {
       environment: {
         ...this.#dependencies.inherited,
         ...withAbsolutePath(environment, spec),
+        ...(endpoints && { PORTAL_ENDPOINTS: endpoints }),
         ...this.#configured,
         ...portVariables(ports),
         [directoryVariable]: folder,

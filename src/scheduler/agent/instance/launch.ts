@@ -9,6 +9,7 @@ import type { CommandOptions, HeldProcess, Processes } from "../../../io/process
 import { isAppUser } from "../../../io/process/run-as.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
+import { buildSlot } from "../../shared/model/names.ts";
 import { expandPorts, type Ports, portVariables } from "../../shared/model/ports.ts";
 import { restartRulesOf } from "../../shared/model/restart-policy.ts";
 import { restartPolicy, type WorkerSpec } from "../../shared/model/worker-spec.ts";
@@ -68,6 +69,7 @@ export async function launch(
   // Some file systems need space even for an empty log file.
   const held = await (reserve?.retry(() => processes.spawn(spawned)) ?? processes.spawn(spawned));
   try {
+    await processes.setOomRole?.(held.pid, slot === buildSlot ? "build" : "app");
     const { controlGroup, warning } = await joinControlGroup(
       options,
       held.pid,

@@ -111,6 +111,8 @@ export class RunMonitor {
       this.#failure || (end.isOutOfMemory && `was killed for using ${this.#overMemory()}`);
     if (fault) return { succeeded: false, ranMs, message: fault };
     const succeeded = end.exitCode === 0;
+    if (!succeeded && end.isMachineOutOfMemory)
+      return { succeeded, ranMs, message: "was killed because the machine ran out of memory" };
     if (!succeeded || !end.leftOrphans)
       return { succeeded, ranMs, message: describeProcessEnd(end) };
     const isDaemon = this.#spec.kind === "service" && ranMs < maxDaemonStartMs;

@@ -37,6 +37,8 @@ export interface RunDependencies extends ProcessTreeDependencies {
 export interface RunEnd extends ExitStatus {
   /** Whether the kernel killed the processes for exceeding their control group's memory limit. */
   readonly isOutOfMemory: boolean;
+  /** Whether the kernel killed one of them although they were within their own limit. */
+  readonly isMachineOutOfMemory?: boolean;
   /** Whether the leader exited unprompted and left other processes running. */
   readonly leftOrphans: boolean;
   /** The grace period, if processes were still alive at its end and had to be killed. */
@@ -59,6 +61,7 @@ export class Run {
   readonly #wakeup: AutoResetEvent;
   #killAtMs = Number.POSITIVE_INFINITY;
   #hasLeaderExited = false;
+  #reportedKills = 0;
 
   constructor(options: RunOptions, dependencies: RunDependencies) {
     const { record, folder, stop, leaderExited, detached } = options;
@@ -104,6 +107,14 @@ export class Run {
     return sum;
   }
 
+  /** Whether the OOM killer has killed a process since the last call, and the leader has survived. */
+  async hasLostChild(): Promise<boolean> {
+    const kills = (await this.#tree.controlGroup?.outOfMemoryKills()) ?? 0;
+    if (kills <= this.#reportedKills || this.#hasLeaderExited) return false;
+    this.#reportedKills = kills;
+    return true;
+  }
+
   async #supervise(): Promise<RunEnd | undefined> {
     const { leaderExited, detached, stop } = this.#options;
     await this.#untilStopping();
@@ -115,12 +126,16 @@ export class Run {
     if (detached.aborted) return undefined;
     const end = await (leaderExited ?? this.#dependencies.files.readStatus());
     const { controlGroup } = this.#tree;
-    const isOutOfMemory = ((await controlGroup?.outOfMemoryKills()) ?? 0) > 0;
+    const kills = (await controlGroup?.outOfMemoryKills()) ?? 0;
+    const isOutOfMemory = kills > 0 && (await controlGroup?.hasExceededLimit()) === true;
+    // A kill that the run has survived does not explain its exit.
+    const survivedKills = end?.signal === "SIGKILL" ? 0 : this.#reportedKills;
+    const isMachineOutOfMemory = kills > survivedKills && !isOutOfMemory;
     await controlGroup?.remove();
     // A busy agent may notice a timely exit only after the deadline.
     const wasKilled = wasOverdue && (hadSurvivors || end?.exitCode === undefined);
     const killedAfterMs = wasKilled ? this.#killAtMs - stoppingMs : undefined;
-    return { ...end, isOutOfMemory, leftOrphans, killedAfterMs };
+    return { ...end, isOutOfMemory, isMachineOutOfMemory, leftOrphans, killedAfterMs };
   }
 
   /** Waits until the leader exits, a stop is requested or the agent detaches. */

@@ -14,9 +14,9 @@ test("a member is down only while it is not running, and returns with a higher t
   const store = new ClientStore(client);
   const tunnel = await systemNetwork.listen({}, (connection) => connection.destroy());
   const { addresses = [], term = 0 } =
-    (await localMemberFinder(tunnel.address, store).find()) ?? {};
+    (await localMemberFinder(() => tunnel.address, store).find()) ?? {};
   await tunnel.close();
-  const finder = localMemberFinder(endpoints.join(","), store);
+  const finder = localMemberFinder(() => endpoints.join(","), store);
   expect(await finder.isDown(addresses)).toBe(false);
   await members[0]?.kill();
   expect(await finder.isDown(addresses)).toBe(true);
@@ -31,7 +31,10 @@ test("a learner on another machine does not hide the local voter", async () => {
   const [closed] = await freePorts(1);
   const learner = `127.0.0.1:${closed}`;
   await client.cluster.memberAdd([`http://${learner}`], { learner: true });
-  const finder = localMemberFinder([...cluster.endpoints, learner].join(), new ClientStore(client));
+  const finder = localMemberFinder(
+    () => [...cluster.endpoints, learner].join(),
+    new ClientStore(client),
+  );
   const member = await finder.find();
   expect(member).toMatchObject({ hasLearners: true, addresses: { length: 2 } });
   await cluster.members[0]?.kill();

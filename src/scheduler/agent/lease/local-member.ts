@@ -28,8 +28,8 @@ export interface LocalMemberFinder {
   isDown(addresses: readonly NetworkAddress[]): Promise<boolean>;
 }
 
-/** `endpoints` is the agent's comma-separated list. */
-export function localMemberFinder(endpoints: string, store: Store): LocalMemberFinder {
+/** `endpoints` returns the agent's comma-separated list. */
+export function localMemberFinder(endpoints: () => string, store: Store): LocalMemberFinder {
   let known: { readonly key: string; readonly member: LocalMember | undefined } | undefined;
   return {
     isDown,
@@ -37,10 +37,10 @@ export function localMemberFinder(endpoints: string, store: Store): LocalMemberF
       const sole = await store.readSoleMember?.();
       if (sole === undefined) return undefined;
       const { term, peerUrls, clientUrls, hasLearners } = sole;
-      const key = `${term} ${hasLearners}`;
+      const key = `${term} ${hasLearners} ${endpoints()}`;
       if (known?.key === key) return known.member;
       // The endpoints may include a learner, which stays up and runs elsewhere.
-      const urls = hasLearners ? clientUrls : endpoints.split(",");
+      const urls = hasLearners ? clientUrls : endpoints().split(",");
       try {
         const addresses = await localAddresses([...urls, ...peerUrls]);
         known = { key, member: addresses && { term, addresses, hasLearners } };
