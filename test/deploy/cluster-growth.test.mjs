@@ -37,10 +37,10 @@ test("the machines of 0.3.0 become a cluster without a failed visit", async () =
     await shop.deploy("one", deployWorker, "released");
     on("two", `${centre.packages.current}; portal setup`);
     await shop.expectMembers("two", { one: "voter", two: "learner" });
-    await centre.followMembers(["one", "two"]);
-    shop.join("three", joinFile);
-    await shop.expectMembers("one", { one: "voter", two: "voter", three: "voter" });
-    await centre.followMembers(["one", "two", "three"]);
+    await centre.withoutRestarts(["one", "two"], async () => {
+      shop.join("three", joinFile);
+      await shop.expectMembers("one", { one: "voter", two: "voter", three: "voter" });
+    });
     on("one", "portal user delete portal-agent --yes");
     await shop.deploy("three", deployWorker, "released");
   });
@@ -88,9 +88,10 @@ describe("repairs", () => {
     await centre.addServer("three");
     const token = shop.joinToken("four");
     assert.throws(() => shop.join("three", token), /--replace three/);
-    shop.join("three", token, "--replace three");
-    await shop.expectMembers("three", members);
-    await centre.followMembers(Object.keys(members));
+    await centre.withoutRestarts(["one", "two", "four"], async () => {
+      shop.join("three", token, "--replace three");
+      await shop.expectMembers("three", members);
+    });
   });
 });
 
@@ -100,10 +101,11 @@ describe("shrinking", () => {
   test("when the first server leaves, the fourth takes its place", () =>
     shop.underLoad(["two"], 0, async () => {
       await shop.deploy("two", deployWorker);
-      on("one", "portal servers remove one");
-      await expectStopped("one");
-      await shop.expectMembers("four", { two: "voter", three: "voter", four: "voter" });
-      await centre.followMembers(["two", "three", "four"]);
+      await centre.withoutRestarts(["two", "three", "four"], async () => {
+        on("one", "portal servers remove one");
+        await expectStopped("one");
+        await shop.expectMembers("four", { two: "voter", three: "voter", four: "voter" });
+      });
       await shop.deploy("two", deployWorker);
     }));
 

@@ -30,8 +30,9 @@ test("three servers run two apps, and refuse a recovery", async () => {
   for (const name of founders) await centre.addServer(name);
   centre.pointDomain(domain, founders);
   shop.setUp("one");
-  for (const name of ["two", "three"]) shop.join(name, shop.joinToken("one"));
-  await centre.followMembers(founders);
+  await centre.withoutRestarts(["one"], () => {
+    for (const name of ["two", "three"]) shop.join(name, shop.joinToken("one"));
+  });
   on(
     "two",
     `portal agents drain one; portal agents drain three; mkdir /srv/notes; cd /srv/notes
@@ -120,7 +121,6 @@ test("two lost servers that return with a quorum stop, and change nothing", asyn
 test("a new and a former server join, and stay after a restart", async () => {
   shop.join("four", shop.joinToken("one"), "--replace two");
   shop.join("three", shop.joinToken("one"));
-  await centre.followMembers(["one", "three", "four"]);
   on("one", "systemctl restart portal");
   await shop.expectMembers("one", { one: "voter", three: "voter", four: "voter" });
   await shop.deploy("four");

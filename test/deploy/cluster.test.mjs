@@ -28,12 +28,23 @@ test("three servers form a cluster, and each serves the site", async () => {
   shop.createProject();
   // This token names only the first server.
   centre.laptop(`portal login ${on("one", "portal token create shop 2>/dev/null")}`);
-  assert.match(shop.join("two", on("one", "cat /etc/portal/setup/join.env")), /two .* learner/);
-  assert.match(shop.join("three", shop.joinToken("two")), /survives the loss of any server/);
-  await centre.followMembers(founders);
+  await centre.withoutRestarts(["one"], () => {
+    assert.match(shop.join("two", on("one", "cat /etc/portal/setup/join.env")), /two .* learner/);
+    assert.match(shop.join("three", shop.joinToken("two")), /survives the loss of any server/);
+  });
   for (const name of founders) assert.match(on(name, "portal setup"), /^Nothing needs to change/);
   await shop.deploy("one");
   for (const name of founders) await shop.expectSite(name);
+});
+
+test("the first server's services use the members that have joined since their start", async () => {
+  for (const unit of ["portal-agent", "portal-transfer"])
+    on("one", `journalctl --unit ${unit} | grep 'members have changed.*10.0.0.3'`);
+  await centre.withoutRestarts(founders, async () => {
+    on("one", "systemctl stop portal");
+    await shop.deploy("one");
+    on("one", "systemctl start portal");
+  });
 });
 
 test.for(founders)("the site and its deploys survive a power cut of %s", async (name) => {
@@ -103,8 +114,10 @@ test("one command replaces a dead server, but not a running one", async () => {
   await shop.underLoad([...founders, "four"], maxFailingMs, async () => {
     await centre.cutPower("one");
     centre.pointDomain(domain, ["four", "two", "three"]);
-    assert.match(shop.join("four", token, "--replace one"), /survives the loss of any server/);
-    await shop.expectMembers("two", voters(["two", "three", "four"]));
+    await centre.withoutRestarts(["two", "three"], async () => {
+      assert.match(shop.join("four", token, "--replace one"), /survives the loss of any server/);
+      await shop.expectMembers("two", voters(["two", "three", "four"]));
+    });
     await shop.expectInstancesAwayFrom("one", "two");
     await shop.deploy("four");
   });

@@ -40,7 +40,6 @@ test("the app runs on three servers, whose hourly backups make one dump", async 
   centre.pointDomain(domain, servers.toReversed());
   shop.setUp("one");
   for (const name of ["two", "three"]) shop.join(name, shop.joinToken("one"));
-  await centre.followMembers(servers);
   // The test starts the timer's service itself.
   for (const name of servers) on(name, "systemctl stop portal-data-backup.timer");
   centre.laptop(`portal login ${on("one", "portal token create shop 2>/dev/null")}

@@ -26,7 +26,6 @@ beforeAll(async () => {
     const file = one.sh("cat /etc/portal/setup/join.env");
     (await centre.addServer(name)).sh(`portal setup --join - ${acme} <<'END'\n${file}\nEND`);
   }
-  await centre.followMembers(all);
   one.sh("portal agents drain one");
   for (const [name, fields] of Object.entries(apps)) {
     // The challenge reaches the youngest server, whereas the oldest one orders the certificate.

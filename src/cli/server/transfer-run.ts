@@ -15,6 +15,7 @@ import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import type { StoreDependencies } from "../../scheduler/shared/store/store.ts";
 import type { CommandRun } from "../context/command-run.ts";
+import { withServiceClient } from "../context/service-client.ts";
 import { loadTlsFiles } from "../context/tls-files.ts";
 import { portalVersion } from "../context/versions.ts";
 import { aborted, onInterrupt } from "../terminal/interrupt.ts";
@@ -96,7 +97,7 @@ export async function runTransfer(
     for (const part of components) await part.stop();
     log.info("ended");
   };
-  await run.withClient(serve, run.globals.endpoints, { clock });
+  await withServiceClient(run, { clock, log }, serve);
 }
 
 async function openDeployPort(

@@ -9,6 +9,7 @@
 //
 // Every neighbour entry is permanent. A connection to a server that is down therefore hangs, as it
 // does in a cloud, instead of failing when ARP gives up.
+import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -109,15 +110,16 @@ export class DataCentre {
     return server;
   }
 
-  /**
-   * Within a minute of a change of the members, each server restarts its services with the new
-   * endpoints. This makes that happen now, so that it cannot coincide with a later step of a test.
-   */
-  async followMembers(servers) {
+  /** Runs `action`, which changes the members, and checks that `servers` restart no service for it. */
+  async withoutRestarts(servers, action) {
+    const show = `systemctl list-jobs --no-legend portal-agent.service portal-transfer.service
+      systemctl show --property Id,MainPID portal-agent portal-transfer portal-front-door portal-apps`;
+    const pids = () => servers.map((name) => this.machines[name].sh(show));
+    const before = pids();
+    await action();
+    // The periodic sync must not restart them later either.
     for (const name of servers) await this.machines[name].until("portal servers sync");
-    // The sync only queues the restart of the services.
-    for (const name of servers)
-      await this.machines[name].until('test -z "$(systemctl list-jobs --no-legend)"');
+    assert.deepEqual(pids(), before);
   }
 
   /** Kills a server after it has been disconnected, so that no peer sees its connections close. */

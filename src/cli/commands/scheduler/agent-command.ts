@@ -15,6 +15,7 @@ import type { Agent } from "../../../scheduler/agent/agent.ts";
 import type { FrontDoorFlags } from "../../../scheduler/agent/front-door/front-door-options.ts";
 import type { PortRange } from "../../../scheduler/agent/instance/port-allocator.ts";
 import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
+import { withServiceClient } from "../../context/service-client.ts";
 import { portalVersion } from "../../context/versions.ts";
 import { aborted, onInterrupt } from "../../terminal/interrupt.ts";
 import { parseDurationMs, sizeOption } from "../../text/parse-number.ts";
@@ -151,6 +152,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
       {
         name,
         endpoints,
+        currentEndpoints: () => client.endpoints.join(","),
         version: portalVersion,
         labels: flags.labels,
         dataFolder: flags.dataDir,
@@ -179,7 +181,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
     if (stopsWorkers) await notices.extendTimeout(maxStopMs);
     await shutDown(agent, stopsWorkers, log);
   };
-  await run.withClient(serve, run.globals.endpoints, { clock });
+  await withServiceClient(run, { clock, log }, serve);
 }
 
 async function checkUser({ workersAs, isolateApps }: AgentFlags, log: Logger): Promise<void> {

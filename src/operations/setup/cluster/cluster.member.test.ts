@@ -1,13 +1,16 @@
 import { X509Certificate } from "node:crypto";
 import { expect, test, vi } from "vitest";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { Status } from "../../../base/status.ts";
 import { PortalError } from "../../../client/errors.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { keys } from "../../../scheduler/shared/model/keys.ts";
 import { makeSelfSigned } from "../../../store/config/tls/self-signed.ts";
 import { pinnedPath } from "../compat/release-0-3.ts";
 import { accounts, certificatePath, settingsPath, setupFolder, trustedPath } from "../layout.ts";
 import { dataPath, type Machine, ModelCluster } from "../testing/model-cluster.ts";
 import { converge } from "./converge.ts";
+import { followMembers } from "./follow-members.ts";
 import { findServer, removeServer } from "./remove-server.ts";
 import { readRoster } from "./roster.ts";
 
@@ -46,11 +49,10 @@ test("the second member is a learner until the third runs, and the fourth server
   expect(cluster.voterCounts).toEqual([1, 1, 1, 2, 3]);
   expect([three, four].filter(({ running }) => running.has("portal"))).toHaveLength(1);
   for (const machine of machines) {
+    const started = new Map(machine.running);
     await cluster.sync(machine);
+    for (const [unit, start] of started) expect(machine.running.get(unit), unit).toBe(start);
     expect(machine.running.has("portal-transfer")).toBe(true);
-    expect(machine.running.get("portal-agent")?.get(settingsPath("agent"))).toBe(
-      machine.files.get(settingsPath("agent")),
-    );
     expect(machine.variables("agent").PORTAL_ENDPOINTS?.split(",")).toHaveLength(3);
     expect((await cluster.plan(machine, machine === one ? {} : { join })).steps).toEqual([]);
     const certificate = new X509Certificate(machine.files.get(certificatePath) ?? "");
@@ -59,6 +61,37 @@ test("the second member is a learner until the third runs, and the fourth server
     ).toBe(true);
     expect(certificate.checkIP(machine.address)).toBe(machine.address);
   }
+});
+
+test("a running service follows joins and removals, also after a failed read", async () => {
+  await using servers = await startServers(1);
+  const { cluster, machines, join, remove } = servers;
+  const [one, two, three] = machines;
+  await cluster.access(one, async ({ client }) => {
+    const clock = new ManualClock();
+    const timers = vi.spyOn(clock, "setTimer");
+    const moves = vi.spyOn(client, "setEndpoints");
+    moves.mockImplementation((endpoints) => void Object.assign(client, { endpoints }));
+    let address = "192.0.2.1";
+    followMembers({ client, clock, log: silentLogger, ownAddresses: () => [address] });
+    const nextMove = async () => {
+      for (const spy of [timers, moves]) spy.mockClear();
+      clock.advance(5_000);
+      await expect.poll(() => timers).toHaveBeenCalled();
+      return moves.mock.lastCall?.[0].join();
+    };
+    expect(await nextMove(), "on a machine that is not a server").toBeUndefined();
+    address = one.address;
+    for (const machine of [two, three]) await cluster.setUp(machine, { join });
+    vi.spyOn(client.cluster, "memberList").mockRejectedValueOnce(new Error("no leader"));
+    expect(await nextMove()).toBeUndefined();
+    expect(await nextMove()).toBe("127.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379");
+    expect(await nextMove()).toBeUndefined();
+    await remove(one, "two");
+    for (const machine of [three, one]) await cluster.sync(machine);
+    expect(await nextMove()).toBe("127.0.0.1:2379,10.0.0.3:2379");
+    expect(one.variables("agent").PORTAL_ENDPOINTS).toBe(client.endpoints.join());
+  });
 });
 
 test("no learner is promoted while the other one is down", async () => {

@@ -11,7 +11,7 @@ import { type ConvergeAccess, converge, memberStep, putServer } from "./converge
 import type { Credentials } from "./invitation.ts";
 import { findServer, removalStep } from "./remove-server.ts";
 import type { Roster } from "./roster.ts";
-import { findOwnMember, followMembers, ownMemberStep } from "./sync-server.ts";
+import { findOwnMember, ownMemberStep, saveMembers } from "./sync-server.ts";
 
 export interface Enrolment {
   readonly self: ServerRecord;
@@ -46,7 +46,7 @@ export function checkEnrolment(roster: Roster, { self, replaces }: Enrolment): v
 export async function enrolServer(access: ConvergeAccess, enrolment: Enrolment): Promise<void> {
   const roster = await converge(access, (current) => enrolmentStep(access, current, enrolment));
   await access.client.put(serverKeys.credentials, JSON.stringify(enrolment.credentials));
-  await followMembers(access, roster, enrolment.self);
+  await saveMembers(access, roster, enrolment.self);
 }
 
 /** A predecessor's member goes before this server is recorded, because they may share an address. */

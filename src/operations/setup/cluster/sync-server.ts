@@ -1,5 +1,5 @@
 // Brings one server in line with its cluster. `portal setup` does so once, and portal-servers.service
-// every minute. A server takes a vacant place among the members, follows their addresses, and stops
+// every minute. A server takes a vacant place among the members, saves their addresses, and stops
 // for good once it has been removed.
 //
 // Invariant: a member never starts without data that it has had. The data directory is moved aside
@@ -7,10 +7,9 @@
 // added only after that.
 
 import { OperationError } from "../../../base/operation-error.ts";
-import { formatAddress } from "../../../base/text/address.ts";
 import type { Host } from "../../../io/process/system-host.ts";
 import type { ServerRecord } from "../../../scheduler/shared/store/server-records.ts";
-import { localEndpoint, peerPort, settingsPath, setupFolder, storePort, urlOf } from "../layout.ts";
+import { peerPort, settingsPath, setupFolder, urlOf } from "../layout.ts";
 import { SettingsFile } from "../settings-file.ts";
 import {
   disableStep,
@@ -23,6 +22,7 @@ import {
 } from "../units.ts";
 import { type ConvergeAccess, converge, memberStep } from "./converge.ts";
 import { isFenced } from "./fence-servers.ts";
+import { memberEndpoints } from "./follow-members.ts";
 import { refuseDuringRecovery } from "./lost-quorum.ts";
 import { maxMembers } from "./next-member-change.ts";
 import { hasAddress, type Roster, type RosterMember } from "./roster.ts";
@@ -48,7 +48,7 @@ export async function syncServer(access: ConvergeAccess, id: string): Promise<bo
   }
   const self = findSelf(roster);
   if (self) {
-    await followMembers(access, roster, self);
+    await saveMembers(access, roster, self);
     return true;
   }
   if (!roster.removed.some((server) => server.id === id))
@@ -92,30 +92,24 @@ export function ownMemberStep(
   return { text: `Start the member of ${self.name}, and wait until it has caught up`, apply };
 }
 
-/** Points this server's services at the current members, and restarts them if that is a change. */
-export async function followMembers(
+/**
+ * Saves the current members for the next start of each service, and restarts none. The agent and
+ * Transfer follow the members while they run, and systemd restarts a backup that cannot reach any.
+ */
+export async function saveMembers(
   { host, report }: ConvergeAccess,
   roster: Roster,
   self: ServerRecord,
 ): Promise<void> {
   const own = findOwnMember(roster, self);
   if (own && roster.members.length > 1) await writePeers(host, roster, own);
-  const others = roster.members.flatMap((member) =>
-    member !== own && member.server ? [formatAddress(member.server.address, storePort)] : [],
-  );
-  // Workers inherit the list. Without a scheme, they reach a local voter without TLS.
-  const endpoints =
-    own && !own.isLearner
-      ? [localEndpoint, ...others]
-      : [...others, ...(own ? [localEndpoint] : [])].map((address) => `https://${address}`);
+  const endpoints = memberEndpoints(roster.members, [...roster.servers, ...roster.removed], self);
   const variables = { PORTAL_ENDPOINTS: endpoints.join() };
   const admin = await SettingsFile.open(host, settingsPath("admin"), {});
   if (endpoints.length === 0 || admin.get("PORTAL_ENDPOINTS") === endpoints.join()) return;
   report(`Point the services at ${endpoints.join(", ")}`);
   for (const account of clients) await updateSettings(host, account, variables);
-  // The restart would wait for portal.service, which may be unable to become ready.
-  await host.run("systemctl", "try-restart", "--no-block", ...clients.map((it) => `portal-${it}`));
-  // This file comes last, so that the next run repeats an interrupted restart.
+  // This file comes last, so that the next run completes an interrupted one.
   await updateSettings(host, "admin", variables);
 }
 
