@@ -36,7 +36,7 @@ export async function gatherAssets() {
   const chunks = await bundleProgram({ input, plugins: [withOwnInstallation] });
   const page = readdirSync(join(root, "dist/dashboard")).map((name) => `dist/dashboard/${name}`);
   const units = readdirSync(join(root, "deploy/debian"))
-    .filter((name) => /\.(service|timer)$/.test(name))
+    .filter((name) => /(\.service|\.timer|-slice\.conf)$/.test(name))
     .map((name) => `deploy/debian/${name}`);
   const assets = new Map([
     ...chunks.map(({ fileName, code }) => [fileName, code]),
