@@ -47,6 +47,7 @@ const units = readdirSync(join(root, "deploy/debian")).filter((name) =>
 const files = {
   "usr/bin/portal": executable,
   ...Object.fromEntries(units.map((name) => [`usr/lib/systemd/system/${name}`, own(name)])),
+  "usr/lib/systemd/system/system.slice.d/10-portal.conf": own("system-slice.conf"),
   [conffile]: own("portal.default"),
   [needrestart]: own("needrestart.conf"),
   "usr/share/man/man1/portal.1.gz": gzipSync(packaged("share/man/man1/portal.1"), { level: 9 }),

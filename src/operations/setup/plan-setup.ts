@@ -38,6 +38,7 @@ import {
   isCaddyUnconfigured,
   readUnit,
   type Step,
+  sliceSteps,
   startSteps,
   type Unit,
   unitFailure,
@@ -274,7 +275,7 @@ async function fileSteps(context: Context, units: readonly Unit[]): Promise<Step
   const { host, files } = context;
   const steps: Step[] = [];
   for (const unit of units) steps.push(...(await installSteps(host, unit)));
-  steps.push(...(await cgroupSteps(host)));
+  steps.push(...(await cgroupSteps(host)), ...(await sliceSteps(host)));
   steps.push(...(await identitySteps(host, context.authority, context.address)));
   if (context.acmeCa) {
     const path = `${setupFolder}/acme-ca.pem`;

@@ -102,6 +102,13 @@ export async function installSteps(host: Host, { name }: Pick<Unit, "name">): Pr
   return steps;
 }
 
+/** Plans the drop-in that the units' memory protection needs, unless the package supplies it. */
+export async function sliceSteps(host: Host): Promise<Step[]> {
+  if (await host.read("/usr/lib/systemd/system/portal.service")) return [];
+  const text = String(installation.read("deploy/debian/system-slice.conf"));
+  return writeSteps(host, `${localUnits}/system.slice.d/10-portal.conf`, text, "public");
+}
+
 /** Version 0.3.0 wrote a drop-in that would keep the agent from moving the apps to their unit. */
 export async function cgroupSteps(host: Host): Promise<Step[]> {
   const path = `${localUnits}/portal-agent.service.d/cgroups.conf`;
