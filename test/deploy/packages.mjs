@@ -27,6 +27,8 @@ export const packagesFor = {
     "xz-utils": "/usr/bin/xz",
   },
   backups: { restic: "/usr/bin/restic", sqlite3: "/usr/bin/sqlite3" },
+  debian13: { mmdebstrap: "mmdebstrap" },
+  virtualMachine: { "qemu-system-x86": "qemu-system-x86_64", e2fsprogs: "/usr/sbin/mkfs.ext4" },
   dataCentre: certificateAuthority,
   site: {
     ...machine,

@@ -1,12 +1,15 @@
 // Follows docs/apps/server.md under real systemd, with certificates from Pebble. Django,
 // Express and Next.js apps are deployed and rolled back under load, and Portal is upgraded under them.
 // The laptop is a user without privileges, who has only a deploy token.
+//
+// The servers run this machine's Debian, or Debian 13 and its Caddy with PORTAL_TEST_DEBIAN_13=1.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { logOnFailure, useFolder } from "../support/hooks.mjs";
+import { debian13 } from "./debian-13.mjs";
 import { buildDeb } from "./packaged.mjs";
 import { describeProjects } from "./site/default-projects.mjs";
 import { apps, download } from "./site/download.mjs";
@@ -21,12 +24,13 @@ const pages = { shop: "server.cjs", blog: "app/page.js" };
 const sites = ["shop", "blog", "api"];
 const acme = "--acme-directory https://localhost:8443/dir --acme-ca-file /srv/pebble.pem";
 const curl = "curl --silent --show-error --fail --max-time 30 --cacert /srv/root.pem";
-const installCaddy = "dpkg --no-triggers --force-confnew --install /dependencies/caddy_*.deb";
+const installCaddy = "dpkg --no-triggers --force-confnew --install /caddy/caddy_*.deb";
 const pids =
   "systemctl show --value --property MainPID portal portal-agent portal-transfer portal-backup";
 
 const folder = useFolder("site");
 const machines = {};
+let system;
 let shared;
 let install;
 let upgrade;
@@ -42,7 +46,9 @@ const logIn = (app) =>
 const appPids = () => sh("find /proc -maxdepth 1 -user portal-app-shop -o -user portal-app-api");
 
 beforeAll(async () => {
+  system = process.env.PORTAL_TEST_DEBIAN_13 === "1" ? debian13() : undefined;
   shared = {
+    "/caddy": system ? join(system, "opt") : download(),
     "/shared": join(folder, "shared"),
     "/apps": apps,
     "/dependencies": download(),
@@ -326,7 +332,7 @@ describe("removal", () => {
 async function boot(name) {
   await machines[name]?.close();
   mkdirSync(join(folder, name), { recursive: true });
-  machines[name] = await bootMachine(join(folder, name), shared);
+  machines[name] = await bootMachine(join(folder, name), shared, "cgroup", system);
   machines[name].sh("ln -sf /opt/node/bin/node /opt/node/bin/npm /usr/local/bin");
   return machines[name];
 }

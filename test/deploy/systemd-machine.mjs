@@ -44,13 +44,16 @@ const boot = `cd /proc/sys/kernel/random; cat uuid > /run/boot-id; mount --bind 
 /**
  * Boots the container, with the files that an earlier one has left in `folder`. Its host name is that
  * directory's name. `shared` maps paths in the container to directories that appear there read-only.
- * `cgroups` is the type of the cgroup file system. The default follows the host. The container is
- * removed when this process exits in any way.
+ * `cgroups` is the type of the cgroup file system. The default follows the host. `system` is the
+ * root directory of the distribution to boot. The container is removed when this process exits in any way.
  */
-export async function bootMachine(folder, shared, cgroups = "cgroup") {
+export async function bootMachine(folder, shared, cgroups = "cgroup", system = "/") {
   const id = `portal-systemd-${process.pid}-${basename(folder)}`;
   const log = join(folder, "console.log");
-  writeFileSync(join(folder, "config.json"), JSON.stringify(specOf(folder, shared, id, cgroups)));
+  writeFileSync(
+    join(folder, "config.json"),
+    JSON.stringify(specOf(folder, shared, id, cgroups, system)),
+  );
   const output = openSync(log, "w");
   const child = spawn("runc", ["run", "--bundle", folder, id], {
     stdio: ["ignore", output, output],
@@ -95,7 +98,7 @@ export async function bootMachine(folder, shared, cgroups = "cgroup") {
   return { sh, until, close, powerOff, pid };
 }
 
-function specOf(folder, shared, id, cgroups) {
+function specOf(folder, shared, id, cgroups, system) {
   const made = (name) => {
     mkdirSync(join(folder, name), { recursive: true });
     return join(folder, name);
@@ -105,7 +108,7 @@ function specOf(folder, shared, id, cgroups) {
     type: "overlay",
     source: "overlay",
     options: [
-      `lowerdir=${path}`,
+      `lowerdir=${join(system, path)}`,
       `upperdir=${made(`upper${path}`)}`,
       `workdir=${made(`work${path}`)}`,
     ],
@@ -126,7 +129,8 @@ function specOf(folder, shared, id, cgroups) {
   for (const name of ["log", "cache"]) made(`rootfs/var/${name}`);
   for (const [name, lines] of Object.entries(targets))
     writeFileSync(join(made("units"), name), `[Unit]\nDefaultDependencies=no\n${lines}\n`);
-  for (const name of copiedUnits) copyFileSync(join(units, name), join(folder, "units", name));
+  for (const name of copiedUnits)
+    copyFileSync(join(system, units, name), join(folder, "units", name));
   writeFileSync(join(made("upper/etc"), "hostname"), basename(folder));
   const hardFileLimit = Number(execFileSync("sh", ["-c", "ulimit -Hn"]));
 
