@@ -26,7 +26,8 @@ beforeAll(async () => {
   execFileSync("chroot", [tree, "sh", "-ec", install], { stdio: "pipe" });
   execFileSync("mkfs.ext4", ["-q", "-d", tree, join(folder, "disk.img"), "5G"]);
   const kernel = readdirSync(join(tree, "boot")).find((name) => name.startsWith("vmlinuz"));
-  const flags = `-accel tcg -cpu Nehalem -m 1024 -nic none -display none -no-reboot
+  // With -icount, the guest's clock follows its instructions, so a busy host causes no timeouts.
+  const flags = `-accel tcg -icount shift=0 -cpu Nehalem -m 1024 -nic none -display none -no-reboot
     -kernel tree/boot/${kernel} -serial file:console.log
     -drive file=disk.img,format=raw,if=none,id=disk,cache=unsafe -device nvme,drive=disk,serial=1`;
   const kernelFlags =
@@ -44,4 +45,4 @@ test.for([
   "an app without a limit is killed alone",
   "a build that exhausts the machine is killed alone",
   "an upgrade protects the running Caddy and forwarder",
-])("%s", (check) => expect(output).toContain(`passed: ${check}`));
+])("%s", (check) => expect(output.match(/passed: .*/g) ?? []).toContain(`passed: ${check}`));

@@ -23,6 +23,6 @@ test.for(["added", "replaced"])(
     client.setEndpoints(endpoints);
     expect(client.endpoints).toEqual(endpoints);
     expect((await read)?.text).toBe("after");
-    expect((await events.next()).value.kv.text).toBe("after");
+    expect((await events.next()).value?.kv.text).toBe("after");
   },
 );

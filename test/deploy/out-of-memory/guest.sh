@@ -1,13 +1,15 @@
-# Runs in the virtual machine of out-of-memory.test.mjs, and stops at the first check that fails.
-set -eu
-trap 'echo "last command: $BASH_COMMAND"; journalctl --no-pager --lines 40 --unit portal-agent; sleep 1' EXIT
+# Runs in the virtual machine of out-of-memory.test.mjs, and prints the result of each check.
+result=passed
+trap 'result=failed; echo "line $LINENO failed"; journalctl --no-pager --lines 15 --unit portal-agent' ERR
+# The serial port needs a moment for the last lines.
+trap 'sleep 1' EXIT
 export HOME=/root ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s
 slice=/sys/fs/cgroup/system.slice
 
-passed() { echo "passed: $1 ($SECONDS s)"; }
+report() { echo "$result: $1"; result=passed; }
 eventually() {
-  local deadline=$((SECONDS + 180))
-  until "$@"; do ((SECONDS < deadline)); sleep 3; done
+  local deadline=$((SECONDS + 60))
+  until "$@"; do ((SECONDS < deadline)) || return; sleep 3; done
 }
 visit() { curl --silent --fail --max-time 60 --header "Host: $1.example.com" "http://127.0.0.1/${2-}"; }
 deploy() { portal worker deploy "$1" /test --domain "http://$1.example.com" "${@:2}" -- perl app.pl 2>&1 | cat; }
@@ -19,24 +21,23 @@ shop() { pgrep --uid portal-app-shop --full app.pl; }
 has_score() { test "$(cat "/proc/$1/oom_score_adj")" = "$2"; }
 
 uname -r
-# On a busy host, the services can take longer to start than setup waits.
-portal setup --public-address localhost || portal setup
+portal setup --public-address localhost || exit
 deploy shop --memory-max 50MiB --release 'perl app.pl 100' \
   --build 'grep -x 500 /proc/self/oom_score_adj && perl app.pl 100'
 eventually visit shop
-passed "a build and a release command may exceed the limit"
+report "a build and a release command may exceed the limit"
 
 for pid in $(services); do has_score "$pid" -500; done
 has_score "$(shop)" 0
 for group in . portal{,-agent,-front-door,-apps}.service portal-apps.service/shared; do
   grep -Hvx 0 "$slice/$group/memory.low"
 done
-passed "the services are protected, and apps are not"
+report "the services are protected, and apps are not"
 
 visit shop grow
 eventually shows shop "more memory than its limit of 50 MiB"
 eventually visit shop
-passed "an instance is killed at its limit"
+report "an instance is killed at its limit"
 
 before=$(services; shop)
 deploy hog
@@ -44,12 +45,12 @@ eventually visit hog swarm
 eventually shows hog "the machine ran out of memory"
 visit shop
 test "$(services; shop)" = "$before"
-passed "an app without a limit is killed alone"
+report "an app without a limit is killed alone"
 
 deploy shop --build 'perl app.pl 5000' | grep "build command failed.*the machine ran out of memory"
 visit shop
 test "$(services; shop)" = "$before"
-passed "a build that exhausts the machine is killed alone"
+report "a build that exhausts the machine is killed alone"
 
 # These processes outlive an upgrade, and version 0.4.0 has started them without a score.
 survivors=$(main_pids portal-front-door; forwarder)
@@ -58,4 +59,4 @@ DPKG_MAINTSCRIPT_PACKAGE=portal /var/lib/dpkg/info/portal.postinst configure 0.4
 for pid in $survivors; do eventually has_score "$pid" -500; done
 has_score "$(shop)" 0
 visit shop
-passed "an upgrade protects the running Caddy and forwarder"
+report "an upgrade protects the running Caddy and forwarder"
