@@ -13,7 +13,7 @@ eventually() {
 }
 visit() { curl --silent --fail --max-time 60 --header "Host: $1.example.com" "http://127.0.0.1/${2-}"; }
 deploy() { portal worker deploy "$1" /test --domain "http://$1.example.com" "${@:2}" -- perl app.pl 2>&1 | cat; }
-shows() { portal worker show "$1" | grep "$2"; }
+shows() { portal worker why "$1" | grep "$2"; }
 main_pids() { systemctl show --value --property MainPID "$@"; }
 forwarder() { grep -oP '"pid":\K\d+' /var/lib/portal-agent/forwarder.json; }
 services() { main_pids portal portal-agent portal-transfer portal-front-door; forwarder; }
