@@ -25,6 +25,7 @@ const comments = {
   domains: "Each name gets a certificate. Point its DNS records at the server.",
   static: "Caddy serves the files in this directory.",
   fallback: "This file answers for pages that do not exist, as a single-page app needs.",
+  streamRequests: "The app gets each request when it is complete, and with its length.",
   keep: "These paths survive deploys.",
   discard: "The app writes these files, and a deploy may drop them.",
   exclude: "These files are not uploaded. Neither are .git and .env.",
@@ -94,7 +95,7 @@ function detect(directory: string, domains: readonly string[]): AppDraft {
 function render(settings: Fields): string {
   const sections = Object.entries(comments).flatMap(([key, comment]) => {
     const value = settings[key];
-    const isEmpty = Object.keys(value ?? {}).length === 0;
+    const isEmpty = value !== false && Object.keys(value ?? {}).length === 0;
     if (isEmpty) return key === "domains" ? `# ${comment}\n# domains: [example.com]\n` : [];
     const options = { lineWidth: 0, flowCollectionPadding: false, aliasDuplicateObjects: false };
     const list = Array.isArray(value) && stringify(value, { ...options, collectionStyle: "flow" });

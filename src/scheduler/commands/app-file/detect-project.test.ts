@@ -48,6 +48,7 @@ test("a default Django project has no requirements, and its database is kept", (
   expect(found).toMatchObject({
     build: "python3 -m venv .venv && .venv/bin/pip install django~=5.2.0 gunicorn",
     release: "python manage.py migrate --noinput",
+    streamRequests: false,
     keep: ["db.sqlite3"],
     discard: [".venv", "__pycache__", ".cache", "*.pid"],
     exclude: expect.arrayContaining([".venv", "/db.sqlite3"]),
@@ -75,7 +76,10 @@ test.each([
   ],
   [
     { "app/main.py": "app = FastAPI()", "pyproject.toml": "" },
-    { run: "uvicorn app.main:app --host 127.0.0.1 --port $PORT", check: "/openapi.json" },
+    {
+      run: "uvicorn app.main:app --host 127.0.0.1 --port $PORT",
+      checks: { ready: { probe: { tcp: `127.0.0.1:\${PORT}` } } },
+    },
   ],
   [{ "package.json": "{}", "server.js": "" }, "node server.js"],
   [node("", { start: "nodemon src/app.js" }), "node src/app.js"],

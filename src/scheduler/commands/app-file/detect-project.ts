@@ -48,7 +48,11 @@ export function detectProject(directory: string, domains: readonly string[]): Ap
   if (project.has(".env"))
     notes.push(".env is never uploaded. `portal secrets import .env` stores its values.");
   return {
-    settings: { ...settingsOfRecipes(recipes), ...served },
+    settings: {
+      ...settingsOfRecipes(recipes),
+      ...served,
+      ...(framework.needsContentLength && { streamRequests: false }),
+    },
     notes,
     ...(!hasProcfile && "missingStep" in serving && serving),
   };
@@ -61,7 +65,7 @@ function mayBeDevelopmentServer(project: Project, command: string): boolean {
 }
 
 function settingsOfServing(serving: Serving): Fields {
-  if ("run" in serving) return { processes: { web: serving.check ? serving : serving.run } };
+  if ("run" in serving) return { processes: { web: serving.checks ? serving : serving.run } };
   return "static" in serving ? serving : {};
 }
 

@@ -64,6 +64,7 @@ export function django(project: Project): FrameworkRecipe | undefined {
       ...(settings.includes("db.sqlite3") ? ["db.sqlite3"] : []),
       ...(media ? [media] : project.find("media")),
     ],
+    needsContentLength: true,
     serving: gunicorn(wsgi ?? `${module.split(".")[0]}.wsgi`),
     notes: advice.flatMap(([applies, text]) => (applies ? `In Django's settings, ${text}.` : [])),
   };
@@ -73,7 +74,10 @@ export function fastApi(project: Project): FrameworkRecipe | undefined {
   const app = findApp(project, /^(\w+)[ :\w]*= *(?:\w+\.)?FastAPI\(/m);
   if (!app) return undefined;
   const run = `uvicorn ${app} --host ${loopback} --port $PORT`;
-  return { requirement: "fastapi", serving: { run, check: "/openapi.json" } };
+  // An API often has no home page, and a written HTTP check would count against its rate limits.
+  // Uvicorn opens its port only after the app's startup.
+  const checks = { ready: { probe: { tcp: `${loopback}:\${PORT}` } } };
+  return { requirement: "fastapi", serving: { run, checks } };
 }
 
 export function flask(project: Project): FrameworkRecipe | undefined {

@@ -17,13 +17,15 @@ export interface FrameworkRecipe extends Recipe {
   readonly serving: Serving;
   /** The Python package that the build installs if the project lists no requirements. */
   readonly requirement?: string;
+  /** Whether the framework reads no chunked request. */
+  readonly needsContentLength?: boolean;
   /** Whether the packages that the project lists are only tools for its authors. */
   readonly needsNoPackages?: boolean;
 }
 
 /** A site is served by a process or from a directory, unless the user must take a step first. */
 export type Serving =
-  | { readonly run: string; readonly check?: string }
+  | { readonly run: string; readonly checks?: object }
   | { readonly static: string; readonly fallback?: string | undefined }
   | { readonly missingStep: string };
 
