@@ -12,6 +12,7 @@ import { type CaddySettings, retryIssuer } from "./caddy-config.ts";
 
 export interface CertificateState {
   readonly expiresAt: number | undefined;
+  readonly hasExpired?: boolean | undefined;
   readonly warning?: string;
   /** With a warning, the time of the last failure that Caddy has logged. */
   readonly failedAt?: number | undefined;
@@ -55,7 +56,9 @@ export async function checkCertificates(
     const state = valid_to
       ? `the certificate is valid only until ${valid_to}`
       : "there is no certificate yet";
-    states.set(servername, { expiresAt, failedAt, warning: `${state}${cause}; ${remedy}` });
+    const warning = `${state}${cause}; ${remedy}`;
+    const hasExpired = endMs < clock.wallNow() || undefined;
+    states.set(servername, { expiresAt, hasExpired, failedAt, warning });
   }
   return states;
 }

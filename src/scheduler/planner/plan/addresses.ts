@@ -109,3 +109,18 @@ export function findOutage(
   const sinceMs = records.reduce((latest, { seenMs }) => Math.max(latest, seenMs), 0);
   return { message: first.message, sinceMs };
 }
+
+/**
+ * Returns a cause if every certificate for the site's first domain has expired. A domain that has
+ * never had one does not count, because its DNS records may not point here yet.
+ */
+export function findExpiredCertificate(
+  cluster: ClusterState,
+  { name, record }: WorkerState,
+): string | undefined {
+  const [domain] = domainsOf(record?.value.spec.site);
+  const certificates = [...(cluster.listeners.get(name)?.values() ?? [])]
+    .flatMap(({ value }) => value.addresses)
+    .filter(({ address, expiresAt }) => address === domain?.address && expiresAt !== undefined);
+  return certificates.every(({ hasExpired }) => hasExpired) ? certificates[0]?.warning : undefined;
+}

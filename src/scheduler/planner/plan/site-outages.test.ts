@@ -60,6 +60,21 @@ test.each<[string, (world: SiteWorld) => void]>([
   expect(plan(successor, { ...world.now, ms: 600_000 }).actions).toEqual([]);
 });
 
+test("a site is down once no agent has a valid certificate for it", () => {
+  const world = new SiteWorld();
+  const report = (agent: string, state: object) => {
+    const addresses = [{ address: "https://shop.example", ...state }];
+    world.put(keys.listener("web", agent), { ...listener, addresses });
+    world.stay("ready", 25);
+  };
+  report("b", { warning: "there is no certificate yet" });
+  report("b", { expiresAt: 2 });
+  report("a", { expiresAt: 1, hasExpired: true, warning: "the certificate is valid only until" });
+  expect(world.alerts()).toEqual([]);
+  report("b", { warning: "there is no certificate yet" });
+  expect(world.alerts()).toEqual([expect.stringContaining("valid only until")]);
+});
+
 test("a flapping site has one outage, which ends after a minute of service", () => {
   const world = new SiteWorld();
   for (const upSeconds of [3, 3, 3, 3, 3, 40, 40, 61]) {

@@ -15,7 +15,7 @@ import { releaseSlot } from "../../shared/model/names.ts";
 import { stableAddress } from "../../shared/model/ports.ts";
 import { putJson, unchangedEntry, unchangedKey } from "../../shared/store/store.ts";
 import type { Allocation, ClusterState, WorkerState } from "../state/cluster-state.ts";
-import { findOutage } from "./addresses.ts";
+import { findExpiredCertificate, findOutage } from "./addresses.ts";
 import type { Action, PlanBuilder } from "./plan-builder.ts";
 import { describeAllocation, isHealthy } from "./replica-set.ts";
 
@@ -97,7 +97,8 @@ function findCause(cluster: ClusterState, worker: WorkerState, obstacle = "no in
   for (const [agent, { value }] of cluster.listeners.get(worker.name) ?? []) {
     if (value.outage) return `all requests through agent ${agent} fail: ${toMessage(value.outage)}`;
   }
-  return findOutage(cluster, worker.name, stableAddress(worker.record?.value.spec ?? {}))?.message;
+  const closed = findOutage(cluster, worker.name, stableAddress(worker.record?.value.spec ?? {}));
+  return closed?.message ?? findExpiredCertificate(cluster, worker);
 }
 
 function instancesOf({ slots }: WorkerState): Allocation[] {

@@ -60,6 +60,7 @@ export const listenerRecordSchema = z.object({
       warning: z.string().optional(),
       /** When the domain's certificate expires. */
       expiresAt: z.number().int().optional(),
+      hasExpired: z.boolean().optional(),
     }),
   ),
   /** Mod revision of the latest `draining` endpoint record that the agent has acted on. */
