@@ -41,6 +41,13 @@ describe("an import", () => {
     expect(await secretsOf("away")).toEqual({ KEY: "k" });
   });
 
+  test("skips NODE_ENV=test", async () => {
+    const { token } = await project("tested", settings);
+    await succeed("deploy", token);
+    await succeed("secrets import -", token, "NODE_ENV=test\nKEY=k");
+    expect(await secretsOf("tested")).toEqual({ KEY: "k" });
+  });
+
   test("takes a variable that has left the file, and any other NODE_ENV", async () => {
     const { token, configure } = await project("moved", settings);
     await succeed("deploy", token);
@@ -60,7 +67,9 @@ describe("a changed value", () => {
     expect(await succeed("deploy", token)).not.toContain(notice);
     expect(await succeed("secrets set A=2", token)).toContain(`${notice} A.`);
     expect(await succeed("secrets set A=1", token)).not.toContain(notice);
-    expect(await succeed("secrets unset A", token)).toContain("portal deploy --rebuild");
+    expect(await succeed("secrets unset A", token)).toMatch(
+      /check out the code of release [\da-f]{12}.*portal deploy --rebuild/,
+    );
     expect(await succeed("deploy", token)).toContain(`${notice} A.`);
     expect(await succeed("worker set stale B=1", token)).toContain(`${notice} A, B.`);
     expect(await succeed("worker scale stale 2", token)).not.toContain(notice);

@@ -21,8 +21,8 @@ export function importableSecrets(
     if (name === "PORT") return "which Portal assigns";
     if (parts.some(({ environment = {} }) => Object.hasOwn(environment, name)))
       return "which portal.yaml sets";
-    if (name === "NODE_ENV" && values[name] === "development")
-      return "because development mode shows stack traces to visitors; set it in portal.yaml if you need it";
+    if (name === "NODE_ENV" && /^(dev|development|local|test)$/i.test(values[name] ?? ""))
+      return "because that mode shows stack traces to visitors; set it in portal.yaml if you need it";
     return undefined;
   };
   const imported: [string, string][] = [];

@@ -51,7 +51,7 @@ function outdatedBuild(spec: WorkerSpec, { revisions, deployment }: WorkerHistor
 
 function remedyFor(spec: WorkerSpec): string {
   return isApp(spec)
-    ? `If that matters, run \`portal deploy --rebuild --app ${spec.name}\`, with --file if you deploy it from another file.`
+    ? `If that matters, first check out the code of release ${spec.artifact?.sha256.slice(0, 12)}, because a rebuild deploys whatever is in your directory. Then run \`portal deploy --rebuild --app ${spec.name}\`, with --file if you deploy it from another file.`
     : `If that matters, change the command so that it runs again, for example by appending " # 2" with \`portal worker set ${spec.name} ${spec.buildCommand ? "--build" : "--release"} COMMAND\`.`;
 }
 
