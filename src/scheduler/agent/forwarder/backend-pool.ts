@@ -136,8 +136,8 @@ export class BackendPool {
     return [...this.#withdrawn].map(({ id }) => id);
   }
 
-  get isEmpty(): boolean {
-    return this.#ready.size === 0;
+  hasReady(generation: number): boolean {
+    return [...this.#ready.values()].some((it) => it.generation === generation);
   }
 
   /** Explains why `connect` has found no instance. */

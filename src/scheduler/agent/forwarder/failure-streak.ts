@@ -1,21 +1,29 @@
-// Tells an outage from single errors. One success ends a streak, so a broken page does not count
-// against a site or an instance whose other pages are in use.
+// Tells an outage from single errors. One success ends a streak, and it must include the home page or
+// two different paths. A broken page therefore does not count against a site or an instance, even if
+// it has the only visitor.
 
 const minFailures = 5;
 /** Failures that are further apart than this do not belong to one streak. */
-export const maxGapMs = 60_000;
+const maxGapMs = 60_000;
 
 export class FailureStreak {
   #failures = 0;
   #firstAtMs = 0;
   #lastAtMs = 0;
+  /** The path of all failures so far, unless it is the home page. */
+  #onlyPath: string | undefined;
 
-  /** Counts a failure. Returns for how long all requests have failed, or 0 if they are too few. */
-  add(nowMs: number): number {
+  /** Counts a failure. Returns for how long all requests have failed, or 0 if they show too little. */
+  add(nowMs: number, target: string): number {
     if (nowMs - this.#lastAtMs > maxGapMs) this.end();
-    if (this.#failures++ === 0) this.#firstAtMs = nowMs;
+    const [path] = target.split("?", 1);
+    if (this.#failures++ === 0) {
+      this.#firstAtMs = nowMs;
+      this.#onlyPath = path;
+    }
+    if (path === "/" || path !== this.#onlyPath) this.#onlyPath = undefined;
     this.#lastAtMs = nowMs;
-    return this.#failures < minFailures ? 0 : nowMs - this.#firstAtMs;
+    return this.#failures < minFailures || this.#onlyPath ? 0 : nowMs - this.#firstAtMs;
   }
 
   end(): void {

@@ -404,7 +404,7 @@ export class ForwardedConnection {
   #onInstanceGone(how: "end" | "close" | "lost" | Error): void {
     if (!this.#upstream) return;
     if (this.#mayRepeat && this.#isRepeatable && !this.#site?.probe) {
-      if (this.isSite) this.#upstream.instance.health.note("failed");
+      if (this.#trace) this.#upstream.instance.health.note("failed", this.#trace.target);
       this.#repeat(this.#upstream.instance);
     } else if (how === "lost") {
       // A response that has begun may still complete.

@@ -40,6 +40,9 @@ export type Part = Head | Buffer | string | 400 | 431;
 export const safeMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
 /** Longest head, chunk header or trailer section. */
 const maxHeadBytes = 65_536;
+const maxLenientHeadBytes = 262_144;
+/** Each continuation copies the line, so a long one would take quadratic time. */
+const maxFoldedBytes = 8_192;
 const requestLine = /^([\w-]+) ([!-~\x80-\xff]+) HTTP\/1\.([01])\r\n$/;
 const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [\t -~\x80-\xff]*)?\r\n$/;
 const fieldLine = /^[\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*\r\n$/;
@@ -90,12 +93,13 @@ export class MessageReader {
       this.#dataBytes -= this.offset - start;
       return chunk.subarray(start, this.offset);
     }
+    const maxBytes = this.#isLenient ? maxLenientHeadBytes : maxHeadBytes;
     for (let at = start; at < chunk.length; at = this.offset) {
       const end = chunk.indexOf(10, at) + 1;
       this.offset = end || chunk.length;
       this.#sectionBytes += this.offset - at;
-      if (this.#sectionBytes > maxHeadBytes) {
-        this.problem = `its headers exceed ${maxHeadBytes / 1_024} KiB`;
+      if (this.#sectionBytes > maxBytes) {
+        this.problem = `its headers exceed ${maxBytes / 1_024} KiB`;
         return 431;
       }
       const line = this.#line + chunk.toString("latin1", at, this.offset);
@@ -193,7 +197,8 @@ function addField(head: Head, line: string): 400 | undefined {
 function repairField(head: Head, line: string): boolean {
   const last = head.fields.at(-1);
   if (/^[ \t]/.test(line)) {
-    if (!last || !fieldLine.test(`folded:${line}`)) return false;
+    if (!last || last.line.length > maxFoldedBytes || !fieldLine.test(`folded:${line}`))
+      return false;
     head.fields.splice(-1, 1, { ...last, line: `${last.line.slice(0, -2)} ${line.slice(1)}` });
     return last.name !== "content-length" && last.name !== "transfer-encoding";
   }

@@ -155,14 +155,16 @@ test("a site has an outage while all its requests fail, but not for one broken p
   const door = await Forwarding.open("site port");
   await door.add("a", statusFromPath);
   await visit(door, 40, "/500", "/500", "/500", "/200");
-  await visit(door, 30, "/500");
+  await visit(door, 30, "/500", "/503");
   expect(door.report?.outage).toBeUndefined();
   await visit(door, 1, "/500");
   expect(door.report?.outage).toBe("the app responded with status 500");
   await visit(door, 1, "/200");
   expect(door.report?.outage).toBeUndefined();
-  await visit(door, 31, "/500");
-  door.clock.advance(60_000);
+  await visit(door, 31, "/500", "/503");
+  door.clock.advance(600_000);
+  expect(door.report?.outage).toBeDefined();
+  door.clock.advance(3_000_000);
   expect(door.report?.outage).toBeUndefined();
 });
 
@@ -198,5 +200,17 @@ test("the failures of a site without a ready instance do not count once it has o
   for (let count = 0; count < 5; count++) await door.passUntil(door.ask());
   expect(door.report?.outage).toBe("no instance is ready");
   await door.add("a");
+  expect(door.report?.outage).toBeUndefined();
+});
+
+test("on a quiet site, one failing path is an outage only if it is the home page", async () => {
+  const door = await Forwarding.open("site port");
+  await door.add("a", (_, reply) => reply.writeHead(500).end());
+  await visit(door, 40, "/broken?1", "/broken?2");
+  expect(door.report?.outage).toBeUndefined();
+  door.clock.advance(61_000);
+  await visit(door, 31, "/");
+  expect(door.report?.outage).toBeDefined();
+  await door.add("corrected", undefined, 2);
   expect(door.report?.outage).toBeUndefined();
 });

@@ -10,7 +10,7 @@ import {
   maxReportedRequests,
   type RequestReport,
 } from "../../shared/model/request-reports.ts";
-import { FailureStreak, maxGapMs } from "./failure-streak.ts";
+import { FailureStreak } from "./failure-streak.ts";
 import type { Head } from "./message-reader.ts";
 import { RequestTrace } from "./request-trace.ts";
 
@@ -21,6 +21,8 @@ export interface RequestRecorderDependencies {
 }
 
 const minOutageMs = 30_000;
+/** Silence is not a recovery, but a machine that gets no more requests must not report one outage forever. */
+const maxSilenceMs = 3_600_000;
 
 export class RequestRecorder {
   /** See `ListenerRecord.outage`. */
@@ -58,14 +60,14 @@ export class RequestRecorder {
     while (trace.latencyMs > (latencyBoundsMs[bucket] ?? Infinity)) bucket++;
     report.latencies[bucket] = (report.latencies[bucket] ?? 0) + 1;
     if (trace.verdict === "served") this.endOutage();
-    if (trace.verdict === "failed") this.#noteFailure(trace.cause);
+    if (trace.verdict === "failed") this.#noteFailure(trace);
   };
 
-  #noteFailure(cause: string | undefined): void {
+  #noteFailure({ cause, target }: RequestTrace): void {
     const { clock, onChange } = this.#dependencies;
-    if (this.#streak.add(clock.now()) < minOutageMs) return;
+    if (this.#streak.add(clock.now(), target) < minOutageMs) return;
     this.#outageTimer?.cancel();
-    this.#outageTimer = clock.setTimer(maxGapMs, () => this.endOutage(), { unref: true });
+    this.#outageTimer = clock.setTimer(maxSilenceMs, () => this.endOutage(), { unref: true });
     // The cause stays as it is, because each change is a write to the store.
     if (this.outage !== undefined) return;
     this.outage = cause;

@@ -37,6 +37,10 @@ export class RequestTrace {
     this.#startMs = clock.now();
   }
 
+  get target(): string {
+    return this.#request.target;
+  }
+
   /** Notes the head of the instance's response. */
   respond(status: number): void {
     this.#setStatus(status);
@@ -73,7 +77,7 @@ export class RequestTrace {
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    if (this.verdict) this.instance?.health.note(this.verdict);
+    if (this.verdict) this.instance?.health.note(this.verdict, this.target);
     this.#onEnd(this);
   }
 

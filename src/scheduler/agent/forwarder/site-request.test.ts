@@ -148,6 +148,12 @@ describe.each(siteWays)("through a %s", (way) => {
     },
   );
 
+  test("relays a response whose head is larger than a request's may be", async () => {
+    const door = await open();
+    await door.add("a", (_, reply) => reply.setHeader("Link", "x".repeat(200_000)).end("ok"));
+    expect(await door.ask({ maxHeaderSize: 300_000 })).toBe("ok");
+  });
+
   test("passes on an upgrade to any protocol that does not carry further requests", async () => {
     const door = await open();
     const { server } = await door.add("a");

@@ -113,8 +113,9 @@ export class StableAddress {
 
   /** Applies the new record of an instance, or its deletion. */
   update(instance: InstanceRef, record: EndpointRecord | undefined, modRevision: number): void {
-    // Failures from before the first ready instance say nothing about that instance.
-    if (record?.state === "ready" && this.#pool.isEmpty) this.recorder?.endOutage();
+    // Earlier failures say nothing about the first ready instance of a generation.
+    if (record?.state === "ready" && !this.#pool.hasReady(record.generation))
+      this.recorder?.endOutage();
     if (record?.expose || record?.site) this.#endpoints.set(instance.id, record);
     else this.#endpoints.delete(instance.id);
     if (record?.state === "draining") this.#revision = Math.max(this.#revision, modRevision);

@@ -22,11 +22,11 @@ export class TrafficHealth {
     return this.#avoidUntilMs > 0 && this.#avoidUntilMs > this.#clock.now();
   }
 
-  note(verdict: "served" | "failed"): void {
+  note(verdict: "served" | "failed", target: string): void {
     if (verdict === "served") {
       this.#streak.end();
       this.#avoidUntilMs = 0;
-    } else if (this.#streak.add(this.#clock.now()) >= minFailingMs) {
+    } else if (this.#streak.add(this.#clock.now(), target) >= minFailingMs) {
       this.#avoidUntilMs = this.#clock.now() + avoidMs;
     }
   }

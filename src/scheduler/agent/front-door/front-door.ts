@@ -68,7 +68,7 @@ export class FrontDoor implements Addresses {
   /** The forwarder's reports by worker. */
   readonly #reports = new Map<string, ListenerRecord>();
   /** The results of the last check, by the domain's address. */
-  #states = new Map<string, Pick<AddressReport, "error" | "warning" | "expiresAt">>();
+  #states = new Map<string, Omit<AddressReport, "address" | "url">>();
   #recheckAtMs = 0;
   #loadedAtMs = 0;
   /** The message of the last attempt's failure, or "". */
