@@ -64,8 +64,8 @@ test("every server serves every app and its files, after one order for each name
   assert.equal(centre.machines.outside.sh("journalctl --unit pebble | grep -c 'Added order'"), "2");
 });
 
-test("a server that only visitors can reach sends them to the others", async () => {
-  const cut = "two";
+test("a server that is cut off and has no instance sends its visitors to the others", async () => {
+  const cut = "one";
   await withinLimits("/", async () => {
     centre.disconnect(cut, ["private"]);
     centre.machines.outside.sh("sleep 6");
@@ -73,6 +73,16 @@ test("a server that only visitors can reach sends them to the others", async () 
     assert.throws(plain, /ended with 7/, "the server still accepts connections");
     centre.reconnect(cut);
     await visit(cut, "shop.example.com");
+  });
+});
+
+test("a server that is cut off keeps serving a site of which it has an instance", async () => {
+  const [cut] = placesOf("shop");
+  await withinLimits("/", async () => {
+    centre.disconnect(cut, ["private"]);
+    centre.machines.outside.sh("sleep 6");
+    assert.equal(await visit(cut, "shop.example.com"), cut);
+    centre.reconnect(cut);
   });
 });
 
