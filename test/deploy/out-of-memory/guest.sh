@@ -19,6 +19,7 @@ forwarder() { grep -oP '"pid":\K\d+' /var/lib/portal-agent/forwarder.json; }
 services() { main_pids portal portal-agent portal-transfer portal-front-door; forwarder; }
 shop() { pgrep --uid portal-app-shop --full app.pl; }
 has_score() { test "$(cat "/proc/$1/oom_score_adj")" = "$2"; }
+is_forwarder_protected() { has_score "$(forwarder)" -500; }
 
 uname -r
 portal setup --public-address localhost || exit
@@ -55,8 +56,11 @@ report "a build that exhausts the machine is killed alone"
 # These processes outlive an upgrade, and version 0.4.0 has started them without a score.
 survivors=$(main_pids portal-front-door; forwarder)
 for pid in $survivors; do echo 0 > "/proc/$pid/oom_score_adj"; done
+# Only a changed program makes the forwarder hand over to a successor.
+touch /usr/bin/portal
 DPKG_MAINTSCRIPT_PACKAGE=portal /var/lib/dpkg/info/portal.postinst configure 0.4.0-1
-for pid in $survivors; do eventually has_score "$pid" -500; done
+has_score "$(main_pids portal-front-door)" -500
+eventually is_forwarder_protected
 has_score "$(shop)" 0
 visit shop
 report "an upgrade protects the running Caddy and forwarder"
