@@ -1,4 +1,4 @@
-// What the owner of a site learns about its requests, and what the forwarder concludes from them.
+// Tests the records of a site's requests, and the verdicts that the forwarder derives from them.
 
 import { once } from "node:events";
 import type { RequestListener } from "node:http";

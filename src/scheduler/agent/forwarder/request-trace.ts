@@ -15,7 +15,7 @@ const visitorLeft = 499;
 export class RequestTrace {
   latencyMs = 0;
   cause: string | undefined;
-  /** What the request shows about the app's health. A redirect or an invalid request shows nothing. */
+  /** The evidence of the app's health. Portal's own redirects and invalid requests have none. */
   verdict: "served" | "failed" | undefined;
   /** The instance that was the last to get the request. */
   instance: Upstream["instance"] | undefined;

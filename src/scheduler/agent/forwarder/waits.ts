@@ -1,4 +1,4 @@
-// What a forwarded connection can wait for, and how long it waits without progress.
+// Defines the waits of a forwarded connection, and how long each may last without progress.
 
 const timeoutsMs = {
   instance: Infinity,

@@ -1,4 +1,4 @@
-// What a forwarder reports to its agent about the requests to one site.
+// Schemas of the reports that a forwarder sends to its agent about the requests to one site.
 
 import { z } from "zod";
 
