@@ -46,11 +46,11 @@ const placesOf = (app) =>
   JSON.parse(centre.machines.one.sh(`portal worker show ${app} -w json`))
     .instances.filter(({ ready }) => ready)
     .map(({ agent }) => agent);
-const withinLimits = async (path, action) => {
+const withinLimits = async (path, action, slowestMs = limits.slowestMs) => {
   const report = await centre.withVisitors(`https://shop.example.com${path}`, all, action);
   console.log(JSON.stringify(report));
   assert.ok(
-    report.failingMs <= limits.failingMs && report.slowestMs <= limits.slowestMs,
+    report.failingMs <= limits.failingMs && report.slowestMs <= slowestMs,
     JSON.stringify(report),
   );
 };
@@ -66,14 +66,16 @@ test("every server serves every app and its files, after one order for each name
 
 test("a server that is cut off and has no instance sends its visitors to the others", async () => {
   const cut = "one";
-  await withinLimits("/", async () => {
+  const partition = async () => {
     centre.disconnect(cut, ["private"]);
     centre.machines.outside.sh("sleep 6");
     const plain = () => centre.machines.outside.sh(`${curl} http://${publicAddress(cut)}`);
     assert.throws(plain, /ended with 7/, "the server still accepts connections");
     centre.reconnect(cut);
     await visit(cut, "shop.example.com");
-  });
+  };
+  // The requests that arrive before the ports close wait up to 10 s for an instance.
+  await withinLimits("/", partition, 10_000);
 });
 
 test("a server that is cut off keeps serving a site of which it has an instance", async () => {
