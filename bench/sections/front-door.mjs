@@ -29,21 +29,27 @@ export async function run(context) {
   const start = context.server.name === baseline ? startCaddy : startPortal;
   const pids = await start(context, folder, port);
   const url = `http://127.0.0.1:${port}`;
-  const load = async (bytes, seconds) => {
+  const load = async (bytes, seconds, ...flags) => {
     const options = ["-t1", "-c32", `-d${seconds}s`, "--timeout=20s", "-HHost: shop.test"];
-    const output = await capture("wrk", [...options, `${url}/${bytes}`]);
+    const output = await capture("wrk", [...options, ...flags, `${url}/${bytes}`]);
     if (/Non-2xx|Socket errors/.test(output)) throw new Error(`requests failed:\n${output}`);
     return Number(/(\d+) requests in/.exec(output)[1]);
   };
   await until("the site does not answer", () => load(5, 1).catch(() => 0));
   await load(5, context.scaled(6));
   const usedSeconds = () => pids().reduce((sum, pid) => sum + cpuSeconds(pid), 0);
-  for (const [row, bytes] of Object.entries(loads)) {
-    const [seconds, before] = [context.scaled(4), usedSeconds()];
-    const count = await load(bytes, seconds);
+  const measure = async (row, bytes, seconds, ...flags) => {
+    const before = usedSeconds();
+    const count = await load(bytes, seconds, ...flags);
     const cpuMicros = ((usedSeconds() - before) * 1e6) / count;
-    context.record(`Responses of ${row}`, { rate: count / seconds, cpuMicros });
-  }
+    context.record(row, { rate: count / seconds, cpuMicros });
+  };
+  for (const [size, bytes] of Object.entries(loads))
+    await measure(`Responses of ${size}`, bytes, context.scaled(4));
+  // At full speed, the request log omits most lines. At this rate, it writes all of them.
+  const script = join(folder, "paced.lua");
+  writeFileSync(script, "function delay() return math.random(40, 120) end");
+  await measure("Responses of 5 bytes, all logged", 5, context.scaled(8), `--script=${script}`);
 }
 
 function launch(context, command, env) {
