@@ -200,6 +200,7 @@ const table = {
   },
   "/etcdserverpb.Maintenance/Defragment": relayed("root", "/v3/maintenance/defragment"),
   "/etcdserverpb.Maintenance/Scrub": { ...relayed("root"), learner: "serve" },
+  "/etcdserverpb.Maintenance/Load": { ...relayed("user"), learner: "serve" },
   "/etcdserverpb.Maintenance/Hash": {
     ...relayed("root", "/v3/maintenance/hash"),
     metrics: { histogram: "hash" },

@@ -38,9 +38,10 @@ export function compareScenarios(names) {
     ]);
     assert.deepEqual(portal.held, Object.fromEntries(expected));
     assert.equal(portal.watched.cancelReason, etcd.watched.cancelReason);
-    // etcd has no Scrub, which must refuse an anonymous caller as Defragment does.
+    // etcd has no Scrub and Load, which must refuse an anonymous caller as Defragment and Status do.
     const maintenance = "grpc /etcdserverpb.Maintenance";
     etcd.serving[`${maintenance}/Scrub`] = etcd.serving[`${maintenance}/Defragment`];
+    etcd.serving[`${maintenance}/Load`] = etcd.serving[`${maintenance}/Status`];
     const calls = ({ serving }) =>
       Object.entries(serving).filter(([probe]) => /^(grpc|gateway|websocket) /.test(probe));
     assert.deepEqual(Object.fromEntries(calls(portal)), Object.fromEntries(calls(etcd)));

@@ -31,8 +31,8 @@ import type { Replica } from "../../member/replica/replica.ts";
 import type { SnapshotFormat, SnapshotReader } from "../../member/snapshot/snapshot-files.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 
-/** scrub-handler.ts serves the remaining method. */
-type Handlers = Omit<TypedHandlers<typeof MaintenanceDefinition>, "scrub">;
+/** scrub-handler.ts and load-handler.ts serve the remaining methods. */
+type Handlers = Omit<TypedHandlers<typeof MaintenanceDefinition>, "scrub" | "load">;
 
 export class MaintenanceService implements Handlers {
   readonly #replica: Replica;

@@ -68,6 +68,7 @@ export const crossSiteRules: Readonly<Record<RpcPath, CrossSiteRule>> = {
   "/etcdserverpb.Maintenance/Status": "open",
   "/etcdserverpb.Maintenance/Defragment": "administration",
   "/etcdserverpb.Maintenance/Scrub": "administration",
+  "/etcdserverpb.Maintenance/Load": "administration",
   "/etcdserverpb.Maintenance/Hash": "open",
   "/etcdserverpb.Maintenance/HashKV": "open",
   // Unlike a range over all keys, a snapshot contains the password hashes.

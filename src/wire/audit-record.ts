@@ -1,0 +1,68 @@
+// The format of the audit log, which members write and `portal audit` reads. Each line is one record
+// in JSON. docs/reference/audit-log.md describes it for users.
+
+/**
+ * Metadata with which a program names the person or token that it acts for, and that party's address.
+ * The values are percent-encoded UTF-8. A member cannot verify them, so they never replace the user.
+ */
+export const onBehalfOfMetadata = {
+  name: "portal-on-behalf-of",
+  address: "portal-on-behalf-of-address",
+} as const;
+
+export interface AuditRecord {
+  /** When the call was answered, in ISO 8601 with milliseconds. */
+  readonly time: string;
+  /** The name of the member that wrote the record. */
+  readonly member: string;
+  /**
+   * A gRPC method's name such as "Put", "LeaseExpire", or the method and path of an HTTP endpoint.
+   * "AuditStart", "AuditStop" and "AuditGap" are records about the log itself.
+   */
+  readonly operation: string;
+  /** It is missing if the member acted on its own. */
+  readonly caller?: AuditCaller;
+  /** A change whose result is "unknown" has timed out, and may or may not have been applied. */
+  readonly result?: "ok" | "refused" | "failed" | "unknown";
+  readonly error?: string;
+  /** The store's revision after the call. */
+  readonly revision?: number;
+  /** For a successful transaction, these are the operations that ran, and otherwise those of all branches. */
+  readonly keys?: readonly AuditKey[];
+  /** The number of further keys that did not fit into the record. */
+  readonly omittedKeys?: number;
+  /** The lease that was granted, was revoked or has expired, in hexadecimal. */
+  readonly lease?: string;
+  /** The fields of an administrative request, such as the name of a user or a role. */
+  readonly request?: Readonly<Record<string, unknown>>;
+  /** For "AuditGap", the number of records that were lost, and the time of the first. */
+  readonly lostRecords?: number;
+  readonly since?: string;
+}
+
+export interface AuditCaller {
+  /** The authenticated user, or else the common name of the client certificate, or else empty. */
+  readonly name: string;
+  /** "host:port". */
+  readonly address: string;
+  readonly library: string;
+  readonly protocol: "grpc" | "http" | "websocket" | "native";
+  readonly onBehalfOf?: string;
+  readonly onBehalfOfAddress?: string;
+}
+
+/** A key or a range. Bytes that are not UTF-8 are in `keyBase64` and `endBase64` instead. */
+export interface AuditKey {
+  readonly action: "put" | "delete" | "read" | "watch";
+  readonly key?: string;
+  readonly keyBase64?: string;
+  /** The exclusive end of a range. "\u0000" means that the range has no end. */
+  readonly end?: string;
+  readonly endBase64?: string;
+  /** True if the key or the end was cut to its first 4,096 bytes. */
+  readonly truncated?: true;
+  /** The lease of a put, in hexadecimal. */
+  readonly lease?: string;
+  /** The number of keys that a successful delete request has removed, which can be 0. */
+  readonly deleted?: number;
+}
