@@ -26,9 +26,9 @@ export class RateLimitedLogger {
   /**
    * Calls `write` unless the period's limit has been reached. `write` receives the number of events
    * that were suppressed since the last line. `events` is the number of events that this call
-   * stands for.
+   * stands for. Returns false if the line was suppressed.
    */
-  log(write: (suppressed: number) => void, events = 1): void {
+  log(write: (suppressed: number) => void, events = 1): boolean {
     const nowMs = this.#clock.now();
     if (nowMs >= this.#periodEndMs) {
       this.#periodEndMs = nowMs + this.#periodMs;
@@ -36,11 +36,12 @@ export class RateLimitedLogger {
     }
     if (this.#lines >= this.#maxLines) {
       this.#suppressed += events;
-      return;
+      return false;
     }
     const suppressed = this.#suppressed;
     this.#lines++;
     this.#suppressed = 0;
     write(suppressed);
+    return true;
   }
 }

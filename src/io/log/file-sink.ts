@@ -11,6 +11,9 @@ const retryMs = 10;
 export class FileSink implements LogSink {
   readonly usesThreadPool = true;
   descriptor: number | undefined;
+  /** The file's inode, and its size when it was opened plus the bytes that were written since. */
+  inode = 0;
+  sizeBytes = 0;
 
   constructor(descriptor?: number) {
     this.descriptor = descriptor;
@@ -23,7 +26,16 @@ export class FileSink implements LogSink {
     // a stale descriptor number, and later lines would go to whichever file reuses it.
     this.descriptor = await promisify(fs.open)(path, "a", mode);
     if (previous !== undefined) fs.close(previous, () => {});
-    return requireFile(await promisify(fs.fstat)(this.descriptor));
+    const stats = requireFile(await promisify(fs.fstat)(this.descriptor));
+    this.inode = stats.ino;
+    this.sizeBytes = stats.size;
+    return stats;
+  }
+
+  /** No write may be in flight. */
+  close(): void {
+    if (this.descriptor !== undefined) fs.close(this.descriptor, () => {});
+    this.descriptor = undefined;
   }
 
   write(bytes: Buffer): Promise<void> {
@@ -32,6 +44,7 @@ export class FileSink implements LogSink {
       if (descriptor === undefined) return reject(new Error("the file could not be opened"));
       const writeFrom = (at: number) =>
         fs.write(descriptor, bytes, at, bytes.length - at, null, (error, count) => {
+          if (!error) this.sizeBytes += count;
           if (error?.code === "EAGAIN") setTimeout(writeFrom, retryMs, at);
           else if (error) reject(error);
           else if (at + count < bytes.length) writeFrom(at + count);

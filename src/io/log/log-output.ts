@@ -34,7 +34,6 @@ export interface LogOutputDependencies {
 /** An output is stalled when one write has taken this long. */
 export const stallMs = 1000;
 export const maxQueuedBytes = 4 * 1024 * 1024;
-const maxWriteBytes = 256 * 1024;
 /** Reports are log lines too. Without this interval, a slow output would report itself forever. */
 const minReportIntervalMs = 10_000;
 /** After the event loop was blocked, timers run before finished writes are seen. */
@@ -43,6 +42,8 @@ const recheckMs = 50;
 export class LogOutput {
   readonly name: string;
   readonly sink: LogSink;
+  /** The limit of the queue. One write takes up to a sixteenth of it. */
+  maxQueuedBytes = maxQueuedBytes;
   readonly #dependencies: LogOutputDependencies;
   readonly #queue: Buffer[] = [];
   readonly #idleListeners: (() => void)[] = [];
@@ -65,11 +66,15 @@ export class LogOutput {
     this.name = options.name;
     this.sink = options.sink;
     this.#dependencies = dependencies;
-    if (options.opening) this.#await(options.opening, 0);
+    if (options.opening) this.#await(options.opening, []);
   }
 
   get isBusy(): boolean {
     return this.#busySinceMs !== undefined;
+  }
+
+  get queuedBytes(): number {
+    return this.#queuedBytes;
   }
 
   get state(): LogOutputState {
@@ -79,7 +84,7 @@ export class LogOutput {
   }
 
   write(line: string | Uint8Array): void {
-    if (this.#queuedBytes >= maxQueuedBytes) {
+    if (this.#queuedBytes >= this.maxQueuedBytes) {
       this.#drop(1);
       return;
     }
@@ -113,21 +118,23 @@ export class LogOutput {
 
   #writeQueued(mayRotate = true): void {
     while (!this.isBusy && this.#queue[0] !== undefined) {
-      const { roomBytes = maxWriteBytes } = this.sink;
+      const { roomBytes = Number.POSITIVE_INFINITY } = this.sink;
       if (mayRotate && this.sink.rotate && this.#queue[0].length > roomBytes) {
-        this.#await(this.sink.rotate(), 0);
+        this.#await(this.sink.rotate(), []);
         return;
       }
-      const lines = this.take(Math.min(roomBytes, maxWriteBytes));
-      const writing = this.sink.write(Buffer.concat(lines));
-      if (writing) this.#await(writing, lines.length);
+      const lines = this.take(Math.min(roomBytes, this.maxQueuedBytes / 16));
+      const writing = this.sink.write(
+        lines.length === 1 ? (lines[0] as Buffer) : Buffer.concat(lines),
+      );
+      if (writing) this.#await(writing, lines);
       else this.#noteSuccess();
     }
     if (!this.isBusy) for (const resolve of this.#idleListeners.splice(0)) resolve();
   }
 
-  /** Tracks a write of `lines` lines, or an open or a rotation if that is 0. */
-  #await(operation: Promise<void>, lines: number): void {
+  /** Tracks the write of `lines`, or an open or a rotation if there are none. */
+  #await(operation: Promise<void>, lines: readonly Buffer[]): void {
     this.#busySinceMs = this.#dependencies.clock.now();
     if (this.#timer === undefined) this.#checkLater(stallMs);
     const settle = (noteOutcome: () => void) => {
@@ -136,10 +143,10 @@ export class LogOutput {
       this.#busySinceMs = undefined;
       this.#isStalled = false;
       // If a rotation fails, the line goes to the full file, and the next line tries again.
-      this.#writeQueued(lines > 0);
+      this.#writeQueued(lines.length > 0);
     };
     operation.then(
-      () => settle(() => lines > 0 && this.#noteSuccess()),
+      () => settle(() => lines.length > 0 && this.#noteSuccess()),
       (error: unknown) => settle(() => this.#noteFailure(error, lines)),
     );
   }
@@ -149,15 +156,15 @@ export class LogOutput {
     if (this.sink.roomBytes !== 0) this.#hasFailed = false;
     if (!this.#isStallReported && this.#unreportedLines === 0) return;
     // The report would be dropped too.
-    if (this.#queuedBytes >= maxQueuedBytes / 2) return;
+    if (this.#queuedBytes >= this.maxQueuedBytes / 2) return;
     const lines = this.#unreportedLines;
     this.#isStallReported = false;
     this.#unreportedLines = 0;
     this.#dependencies.onRecovery(lines);
   }
 
-  #noteFailure(error: unknown, lines: number): void {
-    this.#drop(lines);
+  #noteFailure(error: unknown, lines: readonly Buffer[]): void {
+    for (const bytes of lines) this.#drop(countLines(bytes));
     if (this.#hasFailed) return;
     this.#hasFailed = true;
     this.#dependencies.onFailure(error);
@@ -188,4 +195,11 @@ export class LogOutput {
     this.#reportedAtMs = nowMs;
     this.#dependencies.onStall();
   }
+}
+
+/** One item of the queue can be a batch of lines. */
+function countLines(bytes: Buffer): number {
+  let count = 0;
+  for (let at = bytes.indexOf(0x0a); at >= 0; at = bytes.indexOf(0x0a, at + 1)) count++;
+  return Math.max(count, 1);
 }

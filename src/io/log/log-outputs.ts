@@ -51,6 +51,10 @@ export class LogOutputs {
     return output;
   }
 
+  remove(output: LogOutput): void {
+    if (this.all.includes(output)) this.all.splice(this.all.indexOf(output), 1);
+  }
+
   states(): LogOutputState[] {
     return this.all.map((output) => output.state);
   }

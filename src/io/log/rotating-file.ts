@@ -32,7 +32,6 @@ export class RotatingFile extends FileSink {
   readonly #path: string;
   readonly #rotation: LogRotation;
   readonly #now: () => Date;
-  #bytes = 0;
   #mode = 0o600;
   /** Chain of background tasks that compress and delete backups, one at a time. */
   #cleanup: Promise<void> = Promise.resolve();
@@ -45,19 +44,14 @@ export class RotatingFile extends FileSink {
   }
 
   get roomBytes(): number {
-    return Math.max(0, this.#rotation.maxBytes - this.#bytes);
+    return Math.max(0, this.#rotation.maxBytes - this.sizeBytes);
   }
 
   /** Opens the active file for appending, and creates its directory if necessary. */
   async start(): Promise<void> {
     await mkdir(dirname(this.#path), { recursive: true });
-    this.#bytes = (await this.open(this.#path, this.#mode)).size;
+    await this.open(this.#path, this.#mode);
     this.#scheduleCleanup();
-  }
-
-  override async write(bytes: Buffer): Promise<void> {
-    await super.write(bytes);
-    this.#bytes += bytes.length;
   }
 
   /** Resolves when the pending compression and deletion of backups has finished. */
@@ -67,7 +61,7 @@ export class RotatingFile extends FileSink {
 
   async rotate(): Promise<void> {
     // A line that exceeds the limit gets a file to itself.
-    if (this.#bytes === 0) return;
+    if (this.sizeBytes === 0) return;
     const path = this.#path;
     // If another program has removed the file, there is nothing to back up.
     if (!(await systemDisk.exists(path))) return this.start();
