@@ -3,7 +3,7 @@
 // is just being closed.
 
 import http from "node:http";
-import type { TLSSocket } from "node:tls";
+import type { PeerCertificate, TLSSocket } from "node:tls";
 import { callAbortController } from "../../base/async/call-signal.ts";
 import {
   limitHeaders,
@@ -140,6 +140,12 @@ function serve(
   incoming.on("close", () => incoming.readableEnded || body.release());
 }
 
+/** Converting a certificate costs more than a request, so each connection does it once. */
+function certificateOf(socket: TLSSocket & { portalCertificate?: PeerCertificate }) {
+  socket.portalCertificate ??= socket.getPeerCertificate();
+  return socket.portalCertificate;
+}
+
 function requestOf(
   incoming: http.IncomingMessage,
   body: Buffer,
@@ -155,7 +161,7 @@ function requestOf(
     body,
     secure,
     remoteAddress: `${plainAddress(socket.remoteAddress ?? "")}:${socket.remotePort ?? 0}`,
-    peerCertificate: () => (secure ? (socket as TLSSocket).getPeerCertificate() : undefined),
+    peerCertificate: () => (secure ? certificateOf(socket as TLSSocket) : undefined),
     get signal() {
       return reply.signal;
     },

@@ -30,6 +30,7 @@ export abstract class SessionLifecycle
   abstract readonly streamsSucceeded: number;
   context: unknown = undefined;
   account: unknown = undefined;
+  origins: unknown = undefined;
   readonly options: Required<Http2Options>;
   readonly host: SessionHost;
   readonly output: Output;
@@ -56,6 +57,7 @@ export abstract class SessionLifecycle
   /** Bytes received and not yet consumed, across all streams. */
   protected unconsumedBytes = 0;
   #accountedBytes = 0;
+  #certificate: PeerCertificate | undefined;
   #paused = false;
   /** True once closing has started. No streams remain, and only pending output is still written. */
   #closing = false;
@@ -120,7 +122,8 @@ export abstract class SessionLifecycle
   }
 
   peerCertificate(): PeerCertificate | undefined {
-    return this.connection.peerCertificate();
+    this.#certificate ??= this.connection.peerCertificate();
+    return this.#certificate;
   }
 
   get closed(): boolean {

@@ -133,6 +133,8 @@ export interface Http2Session {
    * the first call.
    */
   account?: unknown;
+  /** @internal The state that the taps of this session's calls share. */
+  origins?: unknown;
   /**
    * True if the consumer buffers all output, so there is no backpressure. Only in-process sessions
    * have this property.

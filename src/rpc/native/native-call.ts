@@ -1,7 +1,8 @@
 // One native protocol request on the server: the location of its bytes, and the methods that answer
 // it.
 
-import type { StatusCode } from "../../base/status.ts";
+import type { CallTap } from "../../base/call-tap.ts";
+import { Status, type StatusCode } from "../../base/status.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import type { FrameTarget } from "../frames/write-frame.ts";
 import {
@@ -48,6 +49,8 @@ export class NativeCall implements RequestRanges {
   isCounted = false;
   /** Set by the server for a Set, so that the write shares a queue with the others of its connection. */
   peer: { readonly address: string } | undefined = undefined;
+  /** Set by the server for a call that it does not pass on to a gRPC method. */
+  tap: CallTap | undefined = undefined;
   /**
    * The call's state in the queue of calls without an id (see ordered-calls.ts). A call with an id
    * stays "unordered". A "deferred" Get runs when it reaches the head of the queue.
@@ -86,6 +89,7 @@ export class NativeCall implements RequestRanges {
    * is the message whose type follows the request's type.
    */
   reply(source: Uint8Array, start: number, end: number): void {
+    this.tap?.onReply(source, start, end);
     const owner = this.#owner;
     if (!owner.isClosed) {
       const target = owner.targetOf(this);
@@ -97,12 +101,15 @@ export class NativeCall implements RequestRanges {
 
   /** Answers a Get. `found` is the stored KeyValue, or undefined if the key does not exist. */
   replyValue(found: Uint8Array | undefined, revision: number): void {
+    this.tap?.onSent(found?.length ?? 0);
+    this.tap?.onAnswer(Status.OK, "");
     const owner = this.#owner;
     if (!owner.isClosed) writeGetReply(owner.targetOf(this), this, found, revision);
     owner.onAnswered(this);
   }
 
   fail(code: StatusCode, message: string): void {
+    this.tap?.onAnswer(code, message);
     const owner = this.#owner;
     if (!owner.isClosed) {
       writeError(owner.targetOf(this), this, code, message, owner.causeOf?.(message));

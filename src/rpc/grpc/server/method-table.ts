@@ -2,11 +2,12 @@
 // The server can reuse a CallHead, because a session returns the same list object for repeated
 // header blocks.
 
+import type { CallTap } from "../../../base/call-tap.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import type { HeaderList } from "../../http2/types.ts";
+import type { HeaderList, Http2Session } from "../../http2/types.ts";
 import { parseEncoding } from "../compression.ts";
 import type { Failure, FailureReason } from "../failure.ts";
-import type { RawStreamOpener, RawUnaryHandler } from "../server-types.ts";
+import type { RawStreamOpener, RawUnaryHandler, ServerCall } from "../server-types.ts";
 import { isGrpcContentType } from "../status-text.ts";
 import { parseTimeout } from "../timeout.ts";
 import type { Encoding, MethodInfo, MethodKind } from "../types.ts";
@@ -29,11 +30,14 @@ export interface ClientCalls {
   stream: number;
 }
 
+export type TapFactory = (call: ServerCall, session: Http2Session) => CallTap;
+
 export interface RegisteredMethod extends MethodInfo {
   /** Exactly one of `unary` and `stream` is set. */
   readonly unary: RawUnaryHandler | undefined;
   readonly stream: RawStreamOpener | undefined;
   readonly stats: MethodStats;
+  readonly tapOf: TapFactory | undefined;
 }
 
 /** The reason why a request is rejected before a call is created. */
@@ -78,6 +82,7 @@ export class MethodTable {
     kind: MethodKind,
     unary: RawUnaryHandler | undefined,
     stream: RawStreamOpener | undefined,
+    tapOf?: TapFactory,
   ): void {
     // A hand-written grpc-js definition may have a path without a service name.
     const parts = splitPath(path.lastIndexOf("/") === 0 ? `/${path}` : path);
@@ -101,6 +106,7 @@ export class MethodTable {
       unary,
       stream,
       stats,
+      tapOf,
     });
     this.services.add(parts.service);
   }

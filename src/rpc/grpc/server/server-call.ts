@@ -5,6 +5,7 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { callAbortController } from "../../../base/async/call-signal.ts";
+import type { CallTap } from "../../../base/call-tap.ts";
 import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -70,6 +71,7 @@ const contextOptions = { requireManualDestroy: true };
 export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   readonly stream: Http2Stream;
   readonly deadlineMs: number;
+  readonly tap: CallTap | undefined;
   protected readonly core: ServerCore;
   protected readonly head: CallHead;
   messageCompressed = false;
@@ -95,6 +97,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     this.head = head;
     this.deadlineMs = head.timeoutMs;
     (head.method as RegisteredMethod).stats.started++;
+    this.tap = (head.method as RegisteredMethod).tapOf?.(this, stream.session);
     if (head.timeoutMs !== Number.POSITIVE_INFINITY) {
       this.deadlineMs = core.clock.now() + head.timeoutMs;
       this.#ensureExtras().deadlineEntry = core.deadlines.add(this.deadlineMs, () =>
@@ -224,10 +227,13 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     stats.messagesSent += messages;
     stats.bytesSent += bytes;
     this.sentBytes += bytes;
+    if (this.isOpen) this.tap?.onSent(bytes);
     this.stream.session.messagesSent += messages;
   }
 
-  protected countReceived(bytes: number): void {
+  protected countReceived(message: Buffer, start: number, end: number): void {
+    const bytes = end - start;
+    this.tap?.onRequest(message, start, end);
     const { stats } = this;
     stats.messagesReceived++;
     stats.bytesReceived += bytes;
@@ -385,6 +391,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     // reported.
     const isAborted = this.cancelled && error instanceof Error && error.name === "AbortError";
     if (status.unexpected && !isAborted) this.failUnexpected(error);
+    this.tap?.onAnswer(status.code, status.message);
     this.failCall(status, status.metadata);
   }
 
@@ -433,6 +440,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   #cancel(code: StatusCode, reason: string): void {
     if (this.#phase !== "open") return;
     this.#phase = "cancelled";
+    this.tap?.onCancel(code, reason);
     this.inContext(this.#notifyCancelled, this, code, reason);
   }
 

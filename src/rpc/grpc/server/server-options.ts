@@ -3,6 +3,7 @@
 import { hint, insteadOf, Kind } from "../../../base/options/option-rules.ts";
 import type { Network, NetworkListenOptions } from "../../../io/net/network.ts";
 import type { Clock } from "../../../io/time/clock.ts";
+import type { TurnClock } from "../../../io/time/turn-clock.ts";
 import type { ListenOptions } from "../../http2/listener.ts";
 import { http2OptionRules, streamLimit } from "../../http2/options.ts";
 import type { Failure } from "../failure.ts";
@@ -10,6 +11,7 @@ import { keepaliveRules, type PingPolicy } from "../keepalive.ts";
 import { byteLimitKind, grpcJsAdvice, grpcOptionRules, tlsAdvice } from "../option-kinds.ts";
 import type { CallAdmission, ServerInterceptor } from "../server-types.ts";
 import type { MethodInfo } from "../types.ts";
+import type { TapFactory } from "./method-table.ts";
 import type { ConnectionOptions } from "./server-connections.ts";
 import type { SlowCallOptions } from "./slow-calls.ts";
 
@@ -60,6 +62,10 @@ export interface GrpcServerDependencies {
   readonly rewordFailure?: (failure: Failure, path: string) => string;
   /** @internal Accepts every content subtype, such as "application/grpc+json". */
   readonly acceptsAnyCodec?: boolean;
+  /** @internal Returns the function that creates the tap of each call of a method. */
+  readonly tapsOf?: (method: MethodInfo) => TapFactory;
+  /** @internal The clock of `slowCalls`, if others share it. */
+  readonly turnClock?: TurnClock;
   /** The source of randomness for the jitter of `maxConnectionAgeMs`. */
   readonly random?: () => number;
 }

@@ -126,6 +126,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
 
   end(code: StatusCode, message: string, trailers?: MetadataLike): void {
     const own = trailers && Metadata.from(trailers);
+    this.tap?.onAnswer(code, message);
     if (!this.beginAnswer(code, message)) return;
     this.#reader.release();
     this.#single = undefined;
@@ -133,6 +134,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
   }
 
   abort(reason: string): void {
+    this.tap?.onAnswer(Status.INTERNAL, reason);
     if (!this.beginAnswer(Status.INTERNAL, reason)) return;
     this.#reader.release();
     this.stream.reset(ErrorCode.INTERNAL_ERROR);
@@ -194,7 +196,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       end = decompressed.length;
     }
     if (this.method.kind !== "server-stream") {
-      this.countReceived(end - start);
+      this.countReceived(message, start, end);
       this.guard(this.#handler?.onMessage(message, start, end));
     } else if (this.#single === undefined) {
       this.#single = Buffer.from(message.subarray(start, end));
@@ -230,7 +232,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       return;
     }
     this.endWaiting();
-    this.countReceived(message.length);
+    this.countReceived(message, 0, message.length);
     this.guard(this.#handler?.onMessage(message, 0, message.length));
   }
 

@@ -49,6 +49,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       return;
     }
     const isPlain = this.isPlainReply;
+    this.tap?.onReply(source, start, end);
     if (!this.beginAnswer(Status.OK, "")) return;
     if (isPlain) {
       this.countSent(1, end - start);
@@ -72,6 +73,8 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       this.fail(Status.RESOURCE_EXHAUSTED, tooMuchUnreadText);
       return;
     }
+    this.tap?.onSent(length);
+    this.tap?.onAnswer(Status.OK, "");
     if (!this.beginAnswer(Status.OK, "")) return;
     this.countSent(1, length);
     this.headersSent = true;
@@ -105,6 +108,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
   }
 
   endReply(): void {
+    this.tap?.onAnswer(Status.OK, "");
     if (this.beginAnswer(Status.OK, "")) this.sendStatus(Status.OK, "", undefined);
   }
 
@@ -123,6 +127,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
 
   fail(code: StatusCode, message: string, trailers?: MetadataLike): void {
     const own = trailers && Metadata.from(trailers);
+    this.tap?.onAnswer(code, message);
     if (this.beginAnswer(code, message)) this.sendStatus(code, message, own);
   }
 
@@ -196,7 +201,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
   }
 
   #deliver(message: Buffer, start: number, end: number): void {
-    this.countReceived(end - start);
+    this.countReceived(message, start, end);
     // Check the output limit again here, because all requests from one socket read are admitted
     // before the first is answered.
     if (this.stream.session.overLimit) {

@@ -102,7 +102,7 @@ export class GrpcServer {
       streamHighWaterBytes: options.streamHighWaterBytes ?? 65_536,
       peers: new WeakMap(),
       admission: options.admission,
-      slow: options.slowCalls && new SlowCalls(options.slowCalls, clock),
+      slow: options.slowCalls && new SlowCalls(options.slowCalls, clock, dependencies.turnClock),
       onHandlerError: (error, method) => invokeCallback(onHandlerError, error, method),
       causeOfFailure: guarded(options.causeOfFailure, undefined),
       rewordFailure: dependencies.rewordFailure,
@@ -184,7 +184,7 @@ export class GrpcServer {
       if (handler) handler = interceptor.wrapUnary?.(method, handler) ?? handler;
       if (opener) opener = interceptor.wrapStream?.(method, opener) ?? opener;
     }
-    this.#methods.add(path, kind, handler, opener);
+    this.#methods.add(path, kind, handler, opener, this.#dependencies.tapsOf?.(method));
     this.#lastHead = undefined;
   }
 

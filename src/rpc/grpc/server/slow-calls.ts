@@ -3,6 +3,7 @@
 
 import type { StatusCode } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
+import { TurnClock } from "../../../io/time/turn-clock.ts";
 import type { ServerCall } from "../server-types.ts";
 
 export interface SlowCallOptions {
@@ -24,25 +25,17 @@ const exactBelowMs = 20;
 export class SlowCalls {
   readonly #options: SlowCallOptions;
   readonly #clock: Clock;
-  #cachedMs = 0;
-  #isCached = false;
-  readonly #invalidate = () => {
-    this.#isCached = false;
-  };
+  readonly #turnClock: TurnClock;
 
-  constructor(options: SlowCallOptions, clock: Clock) {
+  constructor(options: SlowCallOptions, clock: Clock, turnClock = new TurnClock(clock)) {
     this.#options = options;
     this.#clock = clock;
+    this.#turnClock = turnClock;
   }
 
   /** Returns the approximate time, cached for the current event loop turn. */
   now(): number {
-    if (!this.#isCached) {
-      this.#isCached = true;
-      this.#cachedMs = this.#clock.now();
-      setImmediate(this.#invalidate);
-    }
-    return this.#cachedMs;
+    return this.#turnClock.now();
   }
 
   /** Measures a call that is ending, and reports it if it was slow. */

@@ -31,7 +31,7 @@ export function typedUnary(definition: MethodDefinition, handler: AnyHandler): R
     const request = decodeMessage(definition.requestType, message, start, end);
     const result: unknown = handler(request, call as unknown as CallContext);
     const send = (response: unknown) => {
-      if (call.cancelled) return;
+      if (call.cancelled) return (call as unknown as ServerCallBase).tap?.onAnswer(Status.OK, "");
       const bytes = encoder.encode(response);
       call.reply(bytes, 0, bytes.length);
     };
