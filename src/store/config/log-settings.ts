@@ -1,10 +1,11 @@
-// Resolves the logging flags: level, format, outputs and rotation.
+// Resolves the logging flags: level, format, outputs, rotation and the audit log.
 
+import { resolve } from "node:path";
 import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import type { LogRotation } from "../../io/log/rotating-file.ts";
 import { ConfigError } from "./config-error.ts";
 import type { FlagSettings } from "./flags/flag-table.ts";
-import { defaultLogSizeMiB } from "./flags/log-flags.ts";
+import { defaultAuditBackups, defaultLogSizeMiB } from "./flags/log-flags.ts";
 
 export interface LogSettings
   extends Omit<FlagSettings["log"], "rotates" | "rotationJson" | "logger"> {
@@ -17,6 +18,13 @@ export interface LogSettings
   readonly isStructured: boolean;
 }
 
+export interface AuditSettings {
+  /** "stdout", "stderr" or an absolute path. */
+  readonly output: string;
+  readonly rotation: LogRotation;
+  readonly readPrefixes: readonly string[];
+}
+
 const mebibyte = 1024 * 1024;
 const streamOutputs: readonly string[] = ["default", "stderr", "stdout", "systemd/journal"];
 
@@ -24,6 +32,7 @@ const streamOutputs: readonly string[] = ["default", "stderr", "stdout", "system
 export function resolveLogSettings(
   { rotates, rotationJson, logger: _, ...settings }: FlagSettings["log"],
   isStructured: boolean,
+  hasAuditLog = false,
 ): LogSettings {
   const outputs = settings.outputs.length === 0 ? ["default"] : settings.outputs;
   for (const alone of ["default", "systemd/journal"]) {
@@ -33,7 +42,9 @@ export function resolveLogSettings(
       });
     }
   }
-  const rotation = rotates ? parseRotation(rotationJson, outputs) : undefined;
+  const rotatesOnlyAudit = hasAuditLog && outputs.every((one) => streamOutputs.includes(one));
+  if (rotates && !rotatesOnlyAudit) requireOneFile(outputs);
+  const rotation = rotates ? parseRotation(rotationJson) : undefined;
   return {
     ...settings,
     // /dev/null among the outputs disables logging entirely.
@@ -43,7 +54,27 @@ export function resolveLogSettings(
   };
 }
 
-function parseRotation(text: string, outputs: readonly string[]): LogRotation {
+/** Returns undefined if the audit log is off. `rotationJson` is the text of the flag, if it is set. */
+export function resolveAuditSettings(
+  { output, readPrefixes }: FlagSettings["audit"],
+  logOutputs: readonly string[],
+  rotationJson = `{"maxbackups": ${defaultAuditBackups}}`,
+): AuditSettings | undefined {
+  const hint = "Name a file of its own, as in --audit-log /var/log/portal/audit.log.";
+  if (output === "" && readPrefixes.length === 0) return undefined;
+  if (output === "") throw new ConfigError("--audit-read-prefixes requires --audit-log", { hint });
+  if (/^(true|false|-.+)$/i.test(output))
+    throw new ConfigError(`--audit-log takes a destination, not ${output}`, { hint });
+  const settings = { rotation: parseRotation(rotationJson), readPrefixes };
+  if (["stdout", "/dev/stdout", "-"].includes(output)) return { ...settings, output: "stdout" };
+  if ([...streamOutputs, "/dev/stderr"].includes(output)) return { ...settings, output: "stderr" };
+  // Each of two writers would rotate the file away from the other.
+  if (logOutputs.some((other) => resolve(other) === resolve(output)))
+    throw new ConfigError(`--audit-log and --log-outputs both name ${output}`, { hint });
+  return { ...settings, output: resolve(output) };
+}
+
+function requireOneFile(outputs: readonly string[]): void {
   const files = outputs.filter((output) => !streamOutputs.includes(output));
   if (files.length !== 1) {
     throw new ConfigError(
@@ -51,6 +82,9 @@ function parseRotation(text: string, outputs: readonly string[]): LogRotation {
       { hint: "List exactly one file in --log-outputs. It may be combined with stderr or stdout." },
     );
   }
+}
+
+function parseRotation(text: string): LogRotation {
   let parsed: unknown;
   try {
     parsed = JSON.parse(text);

@@ -11,7 +11,7 @@ import type { FlagName, FlagSettings, FlagTexts } from "./flags/flag-table.ts";
 import { flushDelayIntervals } from "./flags/member-flags.ts";
 import { defaultDataDirs } from "./flags/server-flags.ts";
 import { defaultNativeUrls, isWildcard, type ListenUrl } from "./listen-url.ts";
-import { resolveLogSettings } from "./log-settings.ts";
+import { resolveAuditSettings, resolveLogSettings } from "./log-settings.ts";
 
 /** The running command: `portal server`, or the drop-in replacement for the etcd binary. */
 export type Program = "portal" | "etcd";
@@ -85,7 +85,12 @@ export function resolveSettings(
     discovery: resolveDiscovery(groups.discovery),
     srvDiscovery: srvDomain === "" ? undefined : { domain: srvDomain, suffix: srvName },
     tracing: resolveTracing(groups.tracing),
-    log: resolveLogSettings(groups.log, isLogStructured),
+    log: resolveLogSettings(groups.log, isLogStructured, groups.audit.output !== ""),
+    audit: resolveAuditSettings(
+      groups.audit,
+      groups.log.outputs,
+      texts.get("log-rotation-config-json"),
+    ),
   };
 }
 

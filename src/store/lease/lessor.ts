@@ -65,7 +65,22 @@ export interface LeaseTimes {
   readonly keys: Iterable<string>;
 }
 
+/** A lease as it was just before its revocation. Its keys are latin1 strings. */
+export interface RevokedLease {
+  readonly id: bigint;
+  readonly keys: Iterable<string>;
+  readonly keyCount: number;
+}
+
+/** Follows the ends of leases, and must not change any state of the store. */
+export interface LeaseObserver {
+  /** Called when this member proposes to revoke an expired lease. */
+  onExpiring(id: bigint): void;
+  onRevoked(lease: RevokedLease, revision: number): void;
+}
+
 export class Lessor {
+  observer: LeaseObserver | undefined;
   readonly #leases = new Map<bigint, Lease>();
   /** It is empty unless this member is the primary. */
   readonly #schedule: LeaseSchedule;

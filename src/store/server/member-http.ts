@@ -5,6 +5,7 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import type { CallAudit } from "../api/audit/call-audit.ts";
 import type { Callers } from "../api/auth/callers.ts";
 import type { CrossSiteGuard } from "../api/cross-site/cross-site-guard.ts";
 import { Gateway } from "../api/gateway/gateway.ts";
@@ -32,6 +33,7 @@ export interface MemberHttpDependencies {
   readonly grpc: GrpcServer;
   readonly callers: Callers;
   readonly crossSite: CrossSiteGuard;
+  readonly audit: CallAudit | undefined;
 }
 
 export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
@@ -53,6 +55,8 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
       ["/metrics/history", dependencies.history.endpoint],
       ...administration,
     ]),
+    audit: dependencies.audit?.onHttp,
+    auditedPaths: administration.map(([path]) => path),
     log,
     ...config.http,
   });

@@ -18,9 +18,12 @@ import {
   ClusterDefinition,
   MaintenanceDefinition,
 } from "../../wire/generated/rpc.ts";
+import { MemberActivity } from "../api/activity/member-activity.ts";
 import { ClusterService } from "../api/admin/cluster-service.ts";
 import { MaintenanceService } from "../api/admin/maintenance-service.ts";
 import { scrubHandler } from "../api/admin/scrub-handler.ts";
+import { AuditLog } from "../api/audit/audit-log.ts";
+import { CallAudit } from "../api/audit/call-audit.ts";
 import type { CallerSource, Callers } from "../api/auth/callers.ts";
 import type { PostToPeer } from "../api/auth/login-relay.ts";
 import { ClusterGuard } from "../api/cluster-guard.ts";
@@ -34,6 +37,7 @@ import { LeaseService } from "../api/lease/lease-service.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
 import { LimitsGuard } from "../api/limits/limits-guard.ts";
 import { LongRanges } from "../api/limits/long-ranges.ts";
+import { loadHandler } from "../api/load/load-handler.ts";
 import { CallTimes, registerClientMetrics } from "../api/metrics/call-times.ts";
 import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
 import { registerLogMetrics, registerMemberMetrics } from "../api/metrics/member-metrics.ts";
@@ -47,6 +51,7 @@ import type { JwtSettings } from "../config/auth-token.ts";
 import { FileReloader } from "../config/file-reloader.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { ServerConfig } from "../config/server-config.ts";
+import type { MemberOptions } from "../member/open-member.ts";
 import type { MemberReplica } from "../member/replica/member-replica.ts";
 import { memberAuth } from "./member-auth.ts";
 import type { MemberGate } from "./member-gate.ts";
@@ -86,6 +91,8 @@ export interface ServiceDependencies {
   readonly tokenKeys: JwtSettings | undefined;
   readonly interceptors: readonly ServerInterceptor[];
   readonly network: { readonly post: PostToPeer } | undefined;
+  readonly member: MemberOptions;
+  readonly auditLog: AuditLog | undefined;
   readonly samples: HistorySample[];
   /** The last valid content of the file. */
   limitsFile: LimitsFile | undefined;
@@ -131,7 +138,10 @@ export function memberServices(
     onHandlerError: (error, method) =>
       log.named("api/services").error("a handler failed", { method: method.path, error }),
   };
-  const grpc = new GrpcServer(grpcOptions, { clock: slow.serverClock });
+  const audit = callAudit(replica, callers, config, dependencies);
+  const activity = new MemberActivity({ callers, audit, clock: slow.serverClock });
+  const { tapsOf, turnClock } = activity;
+  const grpc = new GrpcServer(grpcOptions, { clock: slow.serverClock, tapsOf, turnClock });
   const watch = new WatchService(config.watch, { replica, clock, callers });
   const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges), writeOrder };
   new KvService(replica, kvOptions, callers).register(grpc);
@@ -139,6 +149,8 @@ export function memberServices(
   const lease = new LeaseService(replica, clock, callers);
   lease.register(grpc);
   grpc.addRawUnary("/etcdserverpb.Maintenance/Scrub", scrubHandler(replica, ended));
+  const load = { replica, callers, history: activity.history, watches: watch.watches };
+  grpc.addRawUnary("/etcdserverpb.Maintenance/Load", loadHandler({ ...load, clock: systemClock }));
   grpc.addService(MaintenanceDefinition, new MaintenanceService(replica, log));
   grpc.addService(ClusterDefinition, new ClusterService(replica, callers));
   grpc.addService(AuthDefinition, auth.service);
@@ -148,15 +160,36 @@ export function memberServices(
   health.register(grpc);
   const registry = memberRegistry(replica, grpc, watch, times, log);
   slow.register(registry);
+  AuditLog.register(registry, dependencies.auditLog);
   const history = new MetricsHistory({ registry, clock, samples });
   const kv = new NativeKv({ replica, callers, limits: rules?.guard });
-  const native = { grpc, kv, callers, inFlight, replica, maxPayloadBytes, causeOfFailure };
+  const native = {
+    grpc,
+    kv,
+    activity,
+    callers,
+    inFlight,
+    replica,
+    maxPayloadBytes,
+    causeOfFailure,
+  };
   return {
     grpc,
     openNative: (peer) => new MemberSession(native, peer),
     registry,
     callers,
-    http: memberHttp({ replica, gate, config, log, registry, history, grpc, callers, crossSite }),
+    http: memberHttp({
+      replica,
+      gate,
+      config,
+      log,
+      registry,
+      history,
+      grpc,
+      callers,
+      crossSite,
+      audit,
+    }),
     endStreams: () => {
       watch.close();
       lease.close();
@@ -168,6 +201,16 @@ export function memberServices(
     },
     closeTracing: async () => tracing?.close(),
   };
+}
+
+function callAudit(
+  replica: MemberReplica,
+  callers: Callers,
+  { audit, kv: { maxTxnOps } }: ServerConfig,
+  { auditLog: log, clock, member: { requestTimeoutMs } }: ServiceDependencies,
+): CallAudit | undefined {
+  const options = { readPrefixes: audit?.readPrefixes ?? [], maxTxnOps, requestTimeoutMs };
+  return log && new CallAudit(options, { log, replica, callers, clock });
 }
 
 /** Explains a status whose text is fixed. */

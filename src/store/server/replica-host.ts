@@ -13,7 +13,7 @@ import type { ServerConfig } from "../config/server-config.ts";
 import { CommandField } from "../member/apply/command-field.ts";
 import { untilExpired } from "../member/leases/lease-expirer.ts";
 import { PeriodicMaintenance } from "../member/maintenance/periodic-maintenance.ts";
-import type { MemberOptions, OpenedMember } from "../member/open-member.ts";
+import type { OpenedMember } from "../member/open-member.ts";
 import type { RepairingMemberHandler } from "../member/repair-loop.ts";
 import type { MemberReplica } from "../member/replica/member-replica.ts";
 import type { ClientListeners } from "./client-listeners.ts";
@@ -24,7 +24,6 @@ import { memberServices, type ServiceDependencies } from "./member-services.ts";
 import type { PeerExtension, PeerNetwork } from "./peer-network.ts";
 
 export interface ReplicaHostDependencies extends ServiceDependencies {
-  readonly member: MemberOptions;
   readonly gated: GatedServices;
   readonly listeners: ClientListeners;
   readonly network: PeerNetwork | undefined;

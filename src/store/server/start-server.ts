@@ -35,6 +35,7 @@ import { withBootstrapLookups } from "./bootstrap-lookups.ts";
 import { ClientListeners } from "./client-listeners.ts";
 import { DatabaseFileLock } from "./database-file-lock.ts";
 import { GatedServices } from "./gated-services.ts";
+import { MemberAudit } from "./member-audit.ts";
 import { readTokenKeys } from "./member-auth.ts";
 import { reportMissingAddon } from "./missing-addon.ts";
 import { type PeerExtension, PeerNetwork } from "./peer-network.ts";
@@ -116,6 +117,7 @@ export async function startServer(
   const { gate } = gated;
   const listeners = new ClientListeners(config, gated, tls, log);
   const network = await openPeerNetwork(config, disk, log, clock, options);
+  const audit = config.audit && new MemberAudit(config.audit, config.member.name, log, clock);
   let clientUrls: readonly string[] = [];
   let nativeUrls: readonly string[] = [];
   // The listeners open once the directory is locked, so that a second process reports the lock and
@@ -124,6 +126,7 @@ export async function startServer(
   const beforeOpening = async () => {
     if (!options.memory) await refuseOlderMember(config.dataDir);
     if (!options.memory) await fileLock.acquire(log.named("api/server"), options.signal);
+    await audit?.open();
     clientUrls = await listeners.open();
     nativeUrls = await listeners.openNative();
   };
@@ -131,7 +134,7 @@ export async function startServer(
   const member = memberOptions(config, options.memory === true);
   const host = new ReplicaHost(config, {
     ...{ member, gated, listeners, network, peerExtension },
-    ...{ gate, log, clock, tokenKeys, interceptors, limitsFile, samples: [] },
+    ...{ gate, log, clock, tokenKeys, interceptors, limitsFile, auditLog: audit?.log, samples: [] },
     isEmbedded: options.embedded === true,
     advertisedUrls: () =>
       config.advertiseClientUrls.map((url) => withRealPort(url, config, clientUrls)),
@@ -165,6 +168,7 @@ export async function startServer(
     await Promise.all([host.stop(), listeners.close(drainMs)]);
     await closeAll(
       () => running?.close(),
+      () => audit?.close(),
       () => fileLock.release(),
       () => network?.close(),
     );

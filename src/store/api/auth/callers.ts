@@ -76,6 +76,8 @@ interface Credentials {
    */
   readonly isThroughGateway: boolean;
   holder: TokenHolder | undefined;
+  /** The user of `holder`, even after the token has expired. */
+  user: string | undefined;
 }
 
 /** The state of a stream's user at the time when its token was accepted. */
@@ -93,7 +95,12 @@ export class Callers implements CallerSource {
   // A cache of one entry is enough. Calls from one connection arrive in runs, and parsing a header
   // list is cheaper than caching many.
   #lastHeaders: HeaderList = [];
-  #last: Credentials = { token: undefined, isThroughGateway: false, holder: undefined };
+  #last: Credentials = {
+    token: undefined,
+    isThroughGateway: false,
+    holder: undefined,
+    user: undefined,
+  };
   readonly #delegations = new Map<string, TokenHolder>();
   readonly #certificates = new WeakMap<Peer, AuthInfo>();
 
@@ -110,6 +117,20 @@ export class Callers implements CallerSource {
     if (credentials.token !== undefined) return this.#ofToken(credentials, credentials.token);
     const isByCertificate = this.#dependencies.byCertificate && !credentials.isThroughGateway;
     return isByCertificate ? this.#ofCertificate(call.peer) : undefined;
+  }
+
+  /**
+   * Returns the name of the call's user, for reports. It never throws, and leaves the verification of
+   * a new token to the queue of `whenDecided`. The name is no proof that the call is authorized.
+   */
+  nameOf(call: Call): string | undefined {
+    if (!this.#auth.enabled) return undefined;
+    const credentials = this.#credentialsOf(call.headers);
+    const { token, user } = credentials;
+    if (user !== undefined) return user;
+    if (token === undefined) return this.of(call)?.user;
+    if (this.#dependencies.tokens.isUndecided(token)) return undefined;
+    return this.#find(credentials, token)?.user;
   }
 
   requireUser(call: Call): AuthInfo | undefined {
@@ -231,13 +252,18 @@ export class Callers implements CallerSource {
   }
 
   #ofToken(credentials: Credentials, token: string): AuthInfo {
+    const info = this.#find(credentials, token);
+    if (info !== undefined) return info;
+    this.#dependencies.onInvalidToken?.(fingerprintOf(token));
+    throw new CallerRefusedError(EtcdErrors.invalidAuthToken);
+  }
+
+  #find(credentials: Credentials, token: string): AuthInfo | undefined {
     const holder = this.#delegations.get(token) ?? this.#dependencies.tokens.find(token);
     const info = holder?.use(this.#auth);
-    if (info === undefined) {
-      this.#dependencies.onInvalidToken?.(fingerprintOf(token));
-      throw new CallerRefusedError(EtcdErrors.invalidAuthToken);
-    }
+    if (info === undefined) return undefined;
     credentials.holder = holder;
+    credentials.user = info.user;
     return info;
   }
 
@@ -288,7 +314,7 @@ function readCredentials(headers: HeaderList): Credentials {
   // The gateway marker matters only when the certificate would be used, that is, without a token.
   const isThroughGateway =
     token === undefined && firstValue(headers, "grpcgateway-accept") !== undefined;
-  return { token, isThroughGateway, holder: undefined };
+  return { token, isThroughGateway, holder: undefined, user: undefined };
 }
 
 function firstValue(headers: HeaderList, name: string): string | undefined {

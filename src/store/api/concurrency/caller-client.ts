@@ -25,6 +25,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "../../../wire/generated/rpc.ts";
+import { activityOf } from "../activity/call-activity.ts";
 import { LocalCall, LocalSession } from "../gateway/local-call.ts";
 
 export type LocalServer = Pick<GrpcServer, "onStream">;
@@ -64,6 +65,7 @@ export class CallerClient implements QueueStore {
     const { address, secure, certificate } = call.peer;
     this.#server = server;
     this.#session = new LocalSession(address, secure, certificate as PeerCertificate | undefined);
+    this.#session.origins = activityOf(call);
     // The first token in the metadata takes precedence.
     const metadata: string[] = token === undefined ? [] : ["token", token];
     for (const [name, value] of call.metadata) {

@@ -14,6 +14,7 @@ import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { HttpReply, HttpRequest, HttpUpgrade } from "../../../rpc/http2/http-handler.ts";
+import { ConnectionOrigins } from "../call-origin.ts";
 import { metadataOf, webSocketMetadataOf } from "./gateway-metadata.ts";
 import { sendStatus } from "./gateway-status.ts";
 import { JsonReply, Replies } from "./json-reply.ts";
@@ -135,6 +136,10 @@ export class Gateway {
   #begin(route: Route, metadata: string[], request: HttpRequest, answer: JsonReply): LocalCall {
     const { remoteAddress, secure } = request;
     const session = new LocalSession(remoteAddress, secure, undefined, this.#replies);
+    // The certificate does not authorize a call through the gateway, but it still names the caller.
+    const peer = { address: remoteAddress, certificate: request.peerCertificate() };
+    const protocol = request.upgrade ? "websocket" : "http";
+    session.origins = new ConnectionOrigins(protocol, peer, request.headers["user-agent"]);
     const call = new LocalCall(this.#server, { path: route.method, metadata, session }, answer);
     answer.onBuffered = (bytes) => {
       call.bufferedBytes = bytes;

@@ -59,6 +59,7 @@ export class LocalSession implements Http2Session {
   readonly localAddress = "local:";
   readonly secure: boolean;
   context: unknown = undefined;
+  origins: unknown = undefined;
   readonly activeStreams = 0;
   readonly streamsStarted = 0;
   readonly streamsSucceeded = 0;

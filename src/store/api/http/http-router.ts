@@ -7,6 +7,7 @@ import { hostOf } from "../../../base/text/address.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import { repairReportPath } from "../../../wire/repair-report.ts";
 import type { RepairStatus } from "../../member/damage/repair-status.ts";
+import type { CallAudit } from "../audit/call-audit.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import { jsonHeaders, refusalJson } from "../gateway/gateway-status.ts";
 import { registerRepairMetrics } from "../metrics/repair-metrics.ts";
@@ -43,6 +44,9 @@ export interface HttpRouterOptions {
   readonly refusesCommonNames?: () => boolean;
   /** Additional endpoints, by path. */
   readonly extraEndpoints?: ReadonlyMap<string, Endpoint>;
+  /** Receives the requests to `auditedPaths`, and those that are refused before the gateway. */
+  readonly audit?: CallAudit["onHttp"] | undefined;
+  readonly auditedPaths?: readonly string[];
   readonly log: Logger;
   /** Origins from which browsers may send requests. "*" allows all. */
   readonly corsOrigins: readonly string[];
@@ -84,10 +88,12 @@ export class HttpRouter {
   });
 
   #serveClient(request: HttpRequest, reply: HttpReply): void | Promise<void> {
-    const { gateway, log } = this.#options;
+    const { gateway, log, audit, auditedPaths } = this.#options;
     const { path, query, location, isMalformed } = parseTarget(request.path);
     const isForGateway = gateway !== undefined && Gateway.owns(path);
+    const isAudited = audit !== undefined && (isForGateway || auditedPaths?.includes(path));
     const refuse = (status: number, reason: string): void => {
+      if (isAudited) audit(request, path, "refused", reason);
       if (isForGateway) reply.send(status, jsonHeaders, refusalJson(status, reason));
       else send(reply, textReply(status, reason));
     };
@@ -111,7 +117,10 @@ export class HttpRouter {
     if (gateway !== undefined && path === "/v3") {
       return reply.send(307, { ...cors, location: "/v3/" }, "");
     }
-    return serveEndpoint(this.#clientEndpoints, path, query, request, reply, cors);
+    return serveEndpoint(this.#clientEndpoints, path, query, request, reply, cors, (answer) => {
+      const failure = answer.status === 403 ? "refused" : "failed";
+      if (isAudited) audit(request, path, answer.status === 200 ? "ok" : failure, answer.body);
+    });
   }
 
   /**

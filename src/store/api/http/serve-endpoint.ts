@@ -4,7 +4,7 @@
 import { posix } from "node:path";
 import { promisify } from "node:util";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
-import { type Endpoint, type EndpointRequest, notFound } from "./endpoint.ts";
+import { type Endpoint, type EndpointReply, type EndpointRequest, notFound } from "./endpoint.ts";
 
 /** Returns a handler that serves these endpoints without any host or origin checks. */
 export function handlerOf(endpoints: ReadonlyMap<string, Endpoint>): HttpHandler {
@@ -23,6 +23,7 @@ export async function serveEndpoint(
   { method, headers, secure }: HttpRequest,
   reply: HttpReply,
   common: Readonly<Record<string, string>>,
+  onAnswer?: (answer: EndpointReply) => void,
 ): Promise<void> {
   const endpoint = endpoints.get(path);
   const request: EndpointRequest = {
@@ -33,6 +34,7 @@ export async function serveEndpoint(
     secure,
   };
   const answer = endpoint === undefined ? notFound : await endpoint(request);
+  onAnswer?.(answer);
   const all = { ...common, ...answer.headers };
   if (!path.endsWith("/metrics") || !acceptsGzip(headers["accept-encoding"])) {
     return reply.send(answer.status, all, answer.body);

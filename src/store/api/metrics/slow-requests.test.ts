@@ -24,17 +24,26 @@ function reportBacklog() {
   return { pauses, clock, registry, lines, report };
 }
 
-test("a backlog is counted in full, but only its first calls are logged", () => {
+test("a backlog is counted in full, and all but its first calls share one summary", () => {
   const { clock, registry, lines, report } = reportBacklog();
   expect(registry.expose()).toContain('requests_total{cause="wal-sync",during="none"} 1000\n');
-  expect(lines("request stats").length).toBe(100);
+  expect(lines("request stats").length).toBe(10);
   expect(lines("request stats")[0]).toMatchObject({
     "start time": new Date(clock.wallNow() - 7000).toISOString(),
     "time spent": "5s",
   });
+  clock.advance(10_000);
+  expect(lines("more requests")).toMatchObject([
+    {
+      requests: 990,
+      slowest: "4.99s",
+      cause: "wal-sync",
+      top: [{ host: "127.0.0.1", method: call.method.path, requests: 990 }],
+    },
+  ]);
   report(400);
   clock.advance(10);
-  expect(lines("request stats")[100]).toMatchObject({ cause: "other", suppressed: 900 });
+  expect(lines("request stats")[10]).toMatchObject({ cause: "other", suppressed: 990 });
 });
 
 test("the calls of a backlog share one scan of the pauses", () => {

@@ -2,8 +2,10 @@
 // pauses. It also adds the pauses of the whole process to that record.
 //
 // A log line costs more than a put, so logging every call of a backlog would lengthen the backlog until
-// calls time out. Every call is counted, but the lines are rate-limited.
+// calls time out. Every call is counted, but only the first few of a period get a line. The others get
+// one summary, which names the callers and prefixes with the most time.
 
+import { asBuffer, emptyBytes } from "../../../base/bytes.ts";
 import type { Logger } from "../../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
 import type { MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
@@ -13,7 +15,11 @@ import { eventLoopProbe, observeCollections } from "../../../io/runtime/process-
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
 import type { ServerCall } from "../../../rpc/grpc/server-types.ts";
+import { firstLevels } from "../../../wire/key-levels.ts";
+import { callerOf } from "../../member/admission/caller.ts";
 import { type PauseCause, type Pauses, pauseCauses } from "../../member/metrics/pauses.ts";
+import { activityOf } from "../activity/call-activity.ts";
+import { type SlowCall, SlowSummary } from "./slow-summary.ts";
 
 export interface SlowRequestsDependencies {
   readonly pauses: Pauses;
@@ -25,13 +31,16 @@ export interface SlowRequestsDependencies {
 
 /** A garbage collection or a late timer is reported only after the call that it has delayed. */
 const reportDelayMs = 10;
-const lineLimit = { maxLines: 100, periodMs: 1000 };
+const lineLimit = { maxLines: 10, periodMs: 10_000 };
+/** Whole keys can be secrets, and deeper levels often hold an ID. */
+const loggedLevels = 2;
 
 export class SlowRequests {
   /** The clock for the gRPC server, which reads it once in each turn of the event loop that has calls. */
   readonly serverClock: Clock;
   readonly #dependencies: SlowRequestsDependencies;
   readonly #lines: RateLimitedLogger;
+  readonly #summary: SlowSummary;
   /** The number of slow calls, by "cause job". Series start at zero, so that `rate()` sees the first call. */
   readonly #counts = new Map([...pauseCauses, "other"].map((cause) => [`${cause} none`, 0]));
 
@@ -39,6 +48,7 @@ export class SlowRequests {
     this.#dependencies = dependencies;
     const { pauses, clock, ended } = dependencies;
     this.#lines = new RateLimitedLogger(lineLimit, clock);
+    this.#summary = new SlowSummary(lineLimit.periodMs, dependencies);
     const recorder = (cause: PauseCause) => (startedAgoMs: number, tookMs: number) => {
       const startMs = clock.now() - startedAgoMs;
       pauses.record(cause, startMs, startMs + tookMs);
@@ -53,7 +63,6 @@ export class SlowRequests {
     this.serverClock = { ...systemClock, now };
   }
 
-  /** The warning omits the request, because keys and values may be confidential. */
   readonly report = (call: ServerCall, tookMs: number, code: StatusCode): void => {
     const { pauses, clock, log } = this.#dependencies;
     const endMs = clock.now();
@@ -63,23 +72,26 @@ export class SlowRequests {
       const { cause, during, parts } = pauses.explain(endMs - tookMs, endMs);
       const series = `${cause} ${during}`;
       this.#counts.set(series, (this.#counts.get(series) ?? 0) + 1);
-      this.#lines.log((suppressed) =>
+      const slow = describe(call, tookMs, cause);
+      const isLogged = this.#lines.log((suppressed) =>
         log.named("v3rpc/interceptor").warn("request stats", {
           "start time": new Date(wallStartMs).toISOString(),
           "time spent": formatDuration(tookMs),
           remote,
-          "response type": call.method.path,
+          user: slow.caller.name,
+          library: slow.caller.library,
+          prefix: slow.prefix,
+          "response type": slow.method,
           "status code": code,
-          ...(call instanceof ServerCallBase && {
-            "request size": call.receivedBytes,
-            "response size": call.sentBytes,
-          }),
+          "request size": slow.receivedBytes,
+          "response size": slow.sentBytes,
           cause,
           ...(during !== "none" && { during }),
           pauses: parts.map(([name, ms]) => `${name} ${formatDuration(ms)}`).join(", "),
           ...(suppressed > 0 && { suppressed }),
         }),
       );
+      if (!isLogged) this.#summary.add(slow);
     });
   };
 
@@ -102,4 +114,12 @@ export class SlowRequests {
         }),
     );
   }
+}
+
+function describe(call: ServerCall, tookMs: number, cause: string): SlowCall {
+  const activity = activityOf(call);
+  const { receivedBytes = 0, sentBytes = 0 } = call instanceof ServerCallBase ? call : {};
+  const caller = activity?.caller ?? callerOf(call.peer, undefined);
+  const prefix = asBuffer(firstLevels(activity?.prefix ?? emptyBytes, loggedLevels)).toString();
+  return { caller, prefix, method: call.method.path, tookMs, cause, receivedBytes, sentBytes };
 }

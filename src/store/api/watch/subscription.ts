@@ -1,11 +1,14 @@
 // One watcher of a Watch stream. It turns the events from the hub into responses, either whole or
 // in fragments.
 
+import { latin1Bytes } from "../../../base/bytes.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import { tooLargeRevisionText } from "../../../wire/watch-limits.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../../mvcc/watch/watcher.ts";
+import type { CallActivity } from "../activity/call-activity.ts";
+import { type LoadRow, maxPrefixBytes } from "../load/load-interval.ts";
 import { encodeIdField } from "./response-fields.ts";
 import type { ResponseWriter } from "./response-writer.ts";
 import type { UnreadStream } from "./unread-responses.ts";
@@ -21,6 +24,7 @@ export interface SubscriptionStream {
     ResponseWriter<UnreadStream>,
     "writeEvents" | "writeFragments" | "beginResponse" | "continueResponse"
   >;
+  readonly activity: CallActivity | undefined;
   readonly isFull: boolean;
   readonly responseLimit: ResponseLimit;
   canAccept(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean;
@@ -54,6 +58,8 @@ export class Subscription implements WatchSink {
    */
   lastEventRevision = 0;
   watcher: Watcher | undefined;
+  /** The row that counts this watch's events. */
+  row: LoadRow | undefined;
   readonly #stream: SubscriptionStream;
   readonly #fragment: boolean;
   /** How the large revision that is in flight is being sent. */
@@ -68,6 +74,12 @@ export class Subscription implements WatchSink {
     this.#fragment = fragment;
   }
 
+  /** The part of the watched key by which its load is counted. */
+  get key(): Uint8Array {
+    const { start, end } = (this.watcher as Watcher).group.range;
+    return latin1Bytes((end === undefined ? start.slice(0, -1) : start).slice(0, maxPrefixBytes));
+  }
+
   get maxMeasuredBytes(): number {
     return this.#fragment ? 0 : this.#stream.responseLimit.maxBytes - responseHeadBytes;
   }
@@ -77,6 +89,7 @@ export class Subscription implements WatchSink {
     if (!stream.canAccept(this, run, from, isLive)) return stream.holdBack(this);
     if (this.#fragment) stream.responses.writeFragments(this.idField, run, from, to, false);
     else stream.responses.writeEvents(this.idField, run, run.startOf(from), run.startOf(to), false);
+    stream.activity?.countEvents(this, run.startOf(to) - run.startOf(from));
     this.isQuiet = false;
     this.lastEventRevision = run.revisions[to - 1] as number;
     return true;
@@ -99,6 +112,7 @@ export class Subscription implements WatchSink {
       if (fits) stream.responses.beginResponse(this.idField, totalBytes);
     }
     this.#unsentBytes -= run.sizeBytes;
+    stream.activity?.countEvents(this, run.sizeBytes);
     if (this.#sending === "fragments")
       stream.responses.writeFragments(this.idField, run, 0, run.count, !isLast);
     else if (isLast ? this.#unsentBytes === 0 : this.#unsentBytes > 0)

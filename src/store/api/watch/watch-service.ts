@@ -13,6 +13,7 @@ import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { type CallerSource, type StreamCaller, userOrRefusal } from "../auth/callers.ts";
 import { CallerRefusedError } from "../failed-calls.ts";
 import { TurnQuota } from "../limits/turn-quota.ts";
+import type { StreamWatches } from "../load/load-handler.ts";
 import { addRawService } from "../service-handlers.ts";
 import { OutputPool } from "./output-pool.ts";
 import type { ResponseLimit } from "./subscription.ts";
@@ -131,6 +132,10 @@ export class WatchService {
   get streamCount(): number {
     return this.#streams.size;
   }
+
+  /** Lists the open watches for a load report. */
+  readonly watches = (): StreamWatches[] =>
+    [...this.#streams.keys()].flatMap((stream) => stream.watches ?? []);
 
   /** Whether authentication is enabled, so that watches need a permission check. */
   get isAuthEnabled(): boolean {

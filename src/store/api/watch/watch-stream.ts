@@ -7,10 +7,12 @@ import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/server-t
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { Watcher } from "../../mvcc/watch/watcher.ts";
+import { activityOf, type CallActivity } from "../activity/call-activity.ts";
 import type { StreamCaller } from "../auth/callers.ts";
 import { watchRefusalText } from "../auth/watch-refusal.ts";
 import { ClientAccount } from "../limits/in-flight.ts";
 import type { TurnQuota } from "../limits/turn-quota.ts";
+import type { StreamWatches } from "../load/load-handler.ts";
 import { canceledFields, createdFields, encodeFields, encodeIdField } from "./response-fields.ts";
 import { maxGatherBytes, ResponseWriter, type ResponseWriterHost } from "./response-writer.ts";
 import { type ResponseLimit, Subscription } from "./subscription.ts";
@@ -46,6 +48,7 @@ interface WatchStreamHost extends SenderLimits, ResponseWriterHost<WatchStream> 
 
 export class WatchStream implements RawStreamHandler {
   readonly responses: ResponseWriter<WatchStream>;
+  readonly activity: CallActivity | undefined;
   readonly #sender: WatchSender;
   readonly #service: WatchStreamHost;
   readonly #call: RawStreamCall;
@@ -66,6 +69,7 @@ export class WatchStream implements RawStreamHandler {
   constructor(service: WatchStreamHost, call: RawStreamCall) {
     this.#service = service;
     this.#call = call;
+    this.activity = activityOf(call);
     this.#sender = new WatchSender(call, service, () => this.#onWritable());
     this.responses = new ResponseWriter<WatchStream>(service, this, this.#sender);
     this.#account = call.account instanceof ClientAccount ? call.account : undefined;
@@ -83,8 +87,14 @@ export class WatchStream implements RawStreamHandler {
     return this.#closed;
   }
 
+  get watches(): StreamWatches | undefined {
+    const count = this.#subscriptions.size;
+    return this.activity && { caller: this.activity.caller, count, keys: this.#keys() };
+  }
+
   onMessage(message: Buffer, start: number, end: number): void {
     request.read(message, start, end);
+    this.activity?.countWatchRequest(request.kind === "create" ? request : undefined, end - start);
     if (request.kind === "create") this.#create();
     else if (request.kind === "cancel") this.#cancel(request.watchId);
     else if (request.kind === "progress") this.#requestProgress();
@@ -282,6 +292,10 @@ export class WatchStream implements RawStreamHandler {
     for (const { watcher } of this.#subscriptions.values()) yield watcher as Watcher;
   }
 
+  *#keys(): Iterable<Uint8Array> {
+    for (const { key } of this.#subscriptions.values()) yield key;
+  }
+
   #create(): void {
     if (request.startRevision < 0) {
       this.#refuse(EtcdErrors.compacted.message);
@@ -289,7 +303,11 @@ export class WatchStream implements RawStreamHandler {
     }
     const key = request.key.length === 0 ? zeroByte : request.key;
     const refusal = this.#service.isAuthEnabled && this.#refusal(key, request.rangeEnd);
-    if (refusal) return this.#refuse(watchRefusalText(refusal));
+    if (refusal) {
+      this.activity?.onWatch(request, refusal.message);
+      this.#refuse(watchRefusalText(refusal));
+      return;
+    }
     const rangeEnd = rangeEndOf(request.rangeEnd);
     if (this.#service.hub.isEmptyRange(key, rangeEnd)) {
       this.#refuse(emptyRange);
@@ -300,6 +318,7 @@ export class WatchStream implements RawStreamHandler {
       return;
     }
     const tooMany = this.#account?.addWatcher();
+    this.activity?.onWatch(request, tooMany);
     if (tooMany !== undefined) {
       this.#refuse(tooMany);
       return;

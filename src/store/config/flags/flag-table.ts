@@ -11,7 +11,7 @@ import { discoveryFlags } from "./discovery-flags.ts";
 import { type Flag, type FlagTable, readSettings, type SettingsOf } from "./flag.ts";
 import { ignoredFlags } from "./ignored-flags.ts";
 import { inFlightFlags, longRangeFlags } from "./limit-flags.ts";
-import { logFlags, tracingFlags } from "./log-flags.ts";
+import { auditFlags, logFlags, tracingFlags } from "./log-flags.ts";
 import { autoCompactionFlags, maintenanceFlags, memberFlags } from "./member-flags.ts";
 import { serverFlags } from "./server-flags.ts";
 import { clientTlsFlags, peerTlsFlags } from "./tls-flags.ts";
@@ -32,6 +32,7 @@ export const flagGroups = {
   inFlight: { title: "Concurrency limits (Portal only)", flags: inFlightFlags },
   longRanges: { title: "Limits on long ranges (Portal only)", flags: longRangeFlags },
   log: { title: "Logging", flags: logFlags },
+  audit: { title: "Audit log (Portal only)", flags: auditFlags },
   tracing: { title: "Tracing", flags: tracingFlags },
   ignored: { title: "Accepted for compatibility, without effect", flags: ignoredFlags },
 } satisfies Readonly<Record<string, { readonly title: string; readonly flags: FlagTable }>>;
@@ -67,6 +68,8 @@ export const flagNames = Object.keys(flags) as readonly FlagName[];
 export const portalOnlyFlags: ReadonlySet<string> = new Set<FlagName>([
   "absent-voter-timeout",
   "accept-log-loss",
+  "audit-log",
+  "audit-read-prefixes",
   "auto-disarm",
   "auto-repair",
   "bbolt-on-stop",

@@ -30,6 +30,22 @@ export const logFlags = {
   logger: choice("logger", ["zap"], "Logger whose output format to use. Only zap is supported."),
 };
 
+/** Without a limit, a client could fill the disk with refused calls. */
+export const defaultAuditBackups = 10;
+
+export const auditFlags = {
+  output: text(
+    "audit-log",
+    "",
+    `Record each change, administrative call, login and refused call as a JSON line in this file, or on stdout or stderr. A file is rotated at ${defaultLogSizeMiB} MiB with ${defaultAuditBackups} backups, unless --log-rotation-config-json is set.`,
+  ),
+  readPrefixes: list(
+    "audit-read-prefixes",
+    "",
+    "Key prefixes whose reads and watches the audit log records too.",
+  ),
+};
+
 export const tracingFlags = {
   isEnabled: boolean(
     "enable-distributed-tracing",

@@ -1,4 +1,4 @@
-// Identifies the caller of a request, for fair shares and per-client limits.
+// Identifies the caller of a request, for fair shares, load reports, slow requests and the audit log.
 
 /** The remote end of a client's connection. */
 export interface CallerPeer {
@@ -8,12 +8,33 @@ export interface CallerPeer {
   readonly certificate?: unknown;
 }
 
-/**
- * Returns "name@host". The name is the authenticated user, or else the common name of the client's
- * certificate, or else empty.
- */
-export function callerOf(peer: CallerPeer, user: string | undefined): string {
-  return `${user ?? commonNameOf(peer.certificate) ?? ""}@${clientOf(peer.address)}`;
+/** One program on one host, as far as a member can tell. */
+export interface Caller {
+  /** A string that is equal for equal callers. */
+  readonly id: string;
+  /** The authenticated user. */
+  readonly user: string | undefined;
+  /** The user, or else the common name of the client's certificate, or else empty. */
+  readonly name: string;
+  readonly host: string;
+  /** The client chooses this text, so it proves nothing. */
+  readonly library: string;
+}
+
+const maxNameLength = 256;
+const maxLibraryLength = 80;
+
+export function callerOf(peer: CallerPeer, user: string | undefined, userAgent = ""): Caller {
+  const name = shortened(user ?? commonNameOf(peer.certificate) ?? "", maxNameLength);
+  const host = clientOf(peer.address);
+  const library = shortened(userAgent, maxLibraryLength);
+  // A certificate's name must not pass for the user of the same name.
+  return { id: JSON.stringify([user ?? [name], host, library]), user, name, host, library };
+}
+
+/** Returns a copy, because a slice would retain the whole text. */
+function shortened(text: string, maxLength: number): string {
+  return text.length <= maxLength ? text : Buffer.from(text.slice(0, maxLength)).toString();
 }
 
 /**

@@ -11,6 +11,7 @@ import type { Estimate, Reads } from "./write-cost.ts";
 /** Only a client's call has a peer. */
 export interface ClientCall extends Proposer {
   readonly peer?: CallerPeer | undefined;
+  readonly tap?: { readonly callerId: string } | undefined;
 }
 
 /** `replyBytes` is undefined if the write has failed. */

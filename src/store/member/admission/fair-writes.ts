@@ -28,6 +28,7 @@ import type { AuthInfo } from "../../auth/auth-info.ts";
 import { CommandField } from "../apply/command-field.ts";
 import type { Applier } from "../loop/applier.ts";
 import type { ProposalLimits, Proposals } from "../loop/proposals.ts";
+import { callerOf } from "./caller.ts";
 import { type ClientCall, ClientWrite } from "./client-write.ts";
 import { CostHistory } from "./cost-history.ts";
 import { PeerPacer, type PeerPacerDependencies } from "./peer-pacer.ts";
@@ -120,7 +121,8 @@ export class FairWrites {
     if (peer === undefined)
       return proposals.addCommand(field, call, message, start, end, principal);
     const nowMs = clock.now();
-    const connection = this.#queues.connectionOf(peer, principal?.user, nowMs);
+    const callerId = call.tap?.callerId ?? callerOf(peer, principal?.user).id;
+    const connection = this.#queues.connectionOf(peer.address, callerId, nowMs);
     const write = new ClientWrite(connection, field, call, message, start, end, principal);
     write.arrivedMs = nowMs;
     if (estimate) write.setEstimate(estimate);

@@ -6,7 +6,6 @@
 // waiting writes.
 
 import { BoundedQueue } from "../../../base/collections/bounded-queue.ts";
-import { type CallerPeer, callerOf } from "./caller.ts";
 import type { ClientWrite } from "./client-write.ts";
 import type { CostHistory, Excess } from "./cost-history.ts";
 import { type Share, ShareQueue } from "./share-queue.ts";
@@ -29,7 +28,7 @@ interface Caller extends Flow {
 export interface Connection extends Flow {
   readonly writes: BoundedQueue<Write>;
   caller: Caller;
-  user: string | undefined;
+  callerId: string;
 }
 
 /** An idle flow is forgotten after one or two such periods, which bounds the number of flows. */
@@ -57,15 +56,23 @@ export class WriteQueues {
   }
 
   /** A connection that serves several users changes its caller only while none of its writes waits. */
-  connectionOf(peer: CallerPeer, user: string | undefined, nowMs: number): Connection {
-    let connection = this.#connections.get(peer.address);
+  connectionOf(address: string, callerId: string, nowMs: number): Connection {
+    let connection = this.#connections.get(address);
     if (connection === undefined) {
       const writes = new BoundedQueue<Write>(Number.MAX_SAFE_INTEGER);
-      const caller = this.#callerOf(peer, user);
-      connection = { start: 0, finish: 0, excess: noExcess(), lastUsedMs: 0, writes, user, caller };
-      this.#connections.set(peer.address, connection);
-    } else if (connection.user !== user && connection.writes.length === 0) {
-      Object.assign(connection, { start: 0, user, caller: this.#callerOf(peer, user) });
+      const caller = this.#callerOf(callerId);
+      connection = {
+        start: 0,
+        finish: 0,
+        excess: noExcess(),
+        lastUsedMs: 0,
+        writes,
+        callerId,
+        caller,
+      };
+      this.#connections.set(address, connection);
+    } else if (connection.callerId !== callerId && connection.writes.length === 0) {
+      Object.assign(connection, { start: 0, callerId, caller: this.#callerOf(callerId) });
     }
     connection.lastUsedMs = connection.caller.lastUsedMs = nowMs;
     return connection;
@@ -141,8 +148,7 @@ export class WriteQueues {
     caller.bytes += sign * (end - start);
   }
 
-  #callerOf(peer: CallerPeer, user: string | undefined): Caller {
-    const name = callerOf(peer, user);
+  #callerOf(name: string): Caller {
     let caller = this.#callers.get(name);
     if (caller === undefined) {
       const shares = new ShareQueue<Connection>();

@@ -35,7 +35,7 @@ import { type OperationResult, writeResponse } from "./txn-result.ts";
 
 type TxnResult = Extract<OperationResult, { kind: "txn" }>;
 
-const appliedWithoutReply: Readonly<Record<ReplyOverflow, EtcdError>> = {
+export const appliedWithoutReply: Readonly<Record<ReplyOverflow, EtcdError>> = {
   size: {
     code: Status.RESOURCE_EXHAUSTED,
     message: "portal: the request was carried out, but its reply is over 2 GiB and cannot be sent",

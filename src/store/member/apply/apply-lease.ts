@@ -16,7 +16,7 @@ import {
   type ReplyWriter,
 } from "../../../wire/reply-writer.ts";
 import { type LimitedPledge, pledgeInTxn } from "../../lease/lease-pledge.ts";
-import type { Lessor } from "../../lease/lessor.ts";
+import type { Lessor, RevokedLease } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { AuthGate } from "./auth-gate.ts";
 import { type ApplyResult, afterCheck, isUnfinished } from "./outcome.ts";
@@ -135,21 +135,29 @@ export class LeaseApplier {
    */
   #revokeInOneStep(id: bigint, term: number): undefined {
     const txn = this.#store.begin();
-    for (const key of this.#lessor.keysOf(id)) txn.deleteKey(key);
+    const lease = this.#leaseOf(id);
+    for (const key of lease.keys) txn.deleteKey(key);
     this.#lessor.revoke(id);
     txn.end();
+    this.#lessor.observer?.onRevoked(lease, this.#store.currentRevision);
     this.#writeHeaderOnly(term);
   }
 
   *#revoke(id: bigint, term: number): Steps<undefined> {
     const store = this.#store;
     const txn = store.begin();
-    yield* txn.deleteKeysInSteps(this.#lessor.keysOf(id));
+    const lease = this.#leaseOf(id);
+    yield* txn.deleteKeysInSteps(lease.keys);
     const announcing = store.prepareEvents();
     if (announcing) yield* announcing;
     this.#lessor.revoke(id);
     txn.end();
+    this.#lessor.observer?.onRevoked(lease, store.currentRevision);
     this.#writeHeaderOnly(term);
+  }
+
+  #leaseOf(id: bigint): RevokedLease {
+    return { id, keys: this.#lessor.keysOf(id), keyCount: this.#lessor.keyCount(id) };
   }
 
   #writeHeaderOnly(term: number): void {

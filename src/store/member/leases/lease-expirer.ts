@@ -56,6 +56,7 @@ export class LeaseExpirer {
     else if (pledge) this.#propose(CommandField.txn, lessor.stamp(encodeLimitedPledge(pledge)));
     for (const id of lessor.expired(nowMs, maxRevokes)) {
       metrics.leasesExpired.value += 1;
+      lessor.observer?.onExpiring(id);
       this.#propose(CommandField.leaseRevoke, this.#revoke, writeVarintBig(this.#revoke, 1, id));
     }
     const due = lessor.dueCheckpoints(nowMs);

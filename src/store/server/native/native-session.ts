@@ -20,7 +20,10 @@ import {
   MessageType,
 } from "../../../wire/generated/portal.ts";
 import { AuthenticateResponse } from "../../../wire/generated/rpc.ts";
+import { CallActivity, type MethodActivity } from "../../api/activity/call-activity.ts";
+import type { MemberActivity } from "../../api/activity/member-activity.ts";
 import type { Callers } from "../../api/auth/callers.ts";
+import { ConnectionOrigins } from "../../api/call-origin.ts";
 import { failWith } from "../../api/failed-calls.ts";
 import { LocalCall, LocalSession } from "../../api/gateway/local-call.ts";
 import type { InFlight } from "../../api/limits/in-flight.ts";
@@ -35,6 +38,7 @@ import { maxWatchFrameBytes, NativeWatches } from "./native-watches.ts";
 export interface NativeServices {
   readonly grpc: GrpcServer;
   readonly kv: NativeKv;
+  readonly activity: MemberActivity;
   readonly callers: Callers;
   readonly inFlight: InFlight;
   readonly replica: Replica;
@@ -63,6 +67,7 @@ export class MemberSession implements NativeSession, KvSession {
   readonly #keepAlive: NativeKeepAlive;
   readonly #inFlight = new Set<LocalCall>();
   readonly #gets: GetQueue;
+  #origins: ConnectionOrigins;
 
   constructor(
     services: NativeServices,
@@ -73,6 +78,7 @@ export class MemberSession implements NativeSession, KvSession {
     this.#account = services.inFlight.accountOf({ remoteAddress });
     this.#output = output;
     this.#local = new LocalSession(remoteAddress, secure, certificate, this);
+    this.#local.origins = this.#origins = new ConnectionOrigins("native", this.caller.peer);
     const begin: BeginStream = (path, listener) =>
       new LocalCall(services.grpc, this.#options(path), listener);
     const beginWatch: BeginStream = (path, listener) => {
@@ -93,10 +99,12 @@ export class MemberSession implements NativeSession, KvSession {
   }
 
   set(call: NativeCall): void {
+    this.#tap(call, this.#services.activity.put);
     this.#services.kv.set(call, this);
   }
 
   get(call: NativeCall): void {
+    this.#tap(call, this.#services.activity.range);
     this.#services.kv.get(call, this);
   }
 
@@ -160,6 +168,11 @@ export class MemberSession implements NativeSession, KvSession {
     for (const local of this.#inFlight) local.cancel("the connection was closed");
   }
 
+  #tap(call: NativeCall, method: MethodActivity): void {
+    call.tap = new CallActivity(method, this.caller, this.#origins);
+    call.tap.onRequest(call.source, call.start, call.end);
+  }
+
   #options(path: string) {
     return { path, metadata: this.caller.headers, session: this.#local };
   }
@@ -185,7 +198,8 @@ export class MemberSession implements NativeSession, KvSession {
   }
 
   #hello(call: NativeCall): void {
-    const { version } = decodeRequest(HelloRequest, call.source, call.start, call.end);
+    const { version, client } = decodeRequest(HelloRequest, call.source, call.start, call.end);
+    this.#local.origins = this.#origins = new ConnectionOrigins("native", this.caller.peer, client);
     const { replica, maxPayloadBytes } = this.#services;
     const reply = HelloResponse.encode({
       version: Math.min(version || protocolVersion, protocolVersion),
@@ -216,8 +230,9 @@ export class MemberSession implements NativeSession, KvSession {
    * catch up.
    */
   async #useToken(call: NativeCall, token: string): Promise<void> {
-    const { callers } = this.#services;
+    const { callers, activity } = this.#services;
     const caller = { headers: ["token", token], peer: this.caller.peer, cancelled: false };
+    call.tap = new CallActivity(activity.login, caller, this.#origins);
     try {
       if (callers.isUndecided(caller)) await callers.whenDecided(caller);
       callers.requireUser(caller);

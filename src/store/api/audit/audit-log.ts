@@ -1,0 +1,160 @@
+// Passes audit records to a log output in batches, and marks where records are missing.
+//
+// No call ever waits for this log. While the output is slow or full, records wait in its queue. Once
+// that is full too, new records are counted and dropped.
+//
+// Invariant: an AuditGap record stands at the place of the dropped records, before any later record.
+// A crash leaves no such mark, but it leaves an AuditStart without an AuditStop before it.
+
+import type { Logger } from "../../../base/log/logger.ts";
+import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
+import type { LogOutput } from "../../../io/log/log-output.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
+import { settlesWithin } from "../../../io/time/delay.ts";
+import type { AuditRecord } from "../../../wire/audit-record.ts";
+import { jsonOf, RecordWriter } from "./record-writer.ts";
+
+export interface AuditLogOptions {
+  readonly member: string;
+  /** The default holds about 130,000 records. */
+  readonly maxQueuedBytes?: number;
+}
+
+export interface AuditLogDependencies {
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** A write for each record would add a third to the CPU time of a lone put. */
+export const batchMs = 50;
+const batchBytes = 256 * 1024;
+const gapRetryMs = 1000;
+const closeMs = 2000;
+
+export class AuditLog {
+  readonly writer: RecordWriter;
+  /** Records the calls that still wait for their result. `CallAudit` sets it. */
+  settleCalls = (): void => {};
+  readonly #member: string;
+  readonly #maxQueuedBytes: number;
+  readonly #dependencies: AuditLogDependencies;
+  #output: LogOutput | undefined;
+  #timer: Timer | undefined;
+  #batchStartMs = 0;
+  #gap: { lostRecords: number; readonly sinceMs: number; untilMs: number } | undefined;
+  #records = 0;
+  #lostRecords = 0;
+  #droppedLines = 0;
+
+  constructor(options: AuditLogOptions, dependencies: AuditLogDependencies) {
+    this.#member = options.member;
+    this.#maxQueuedBytes = options.maxQueuedBytes ?? 32 * 1024 * 1024;
+    this.#dependencies = dependencies;
+    const onRecord = () => this.#onRecord();
+    this.writer = new RecordWriter(options.member, { clock: dependencies.clock, onRecord });
+  }
+
+  /** Call this before the member serves. The ordinary log may share `output`, and keeps its room. */
+  start(output: LogOutput): void {
+    this.#output = output;
+    this.#droppedLines = output.state.droppedLines;
+    output.maxQueuedBytes += this.#maxQueuedBytes;
+    this.#mark({ operation: "AuditStart" });
+  }
+
+  /** The metrics of a member without an audit log stay at zero. */
+  static register(registry: MetricRegistry, audit: AuditLog | undefined): void {
+    registry.counter(
+      "portal_audit_records_total",
+      "Records of the audit log, including lost ones.",
+      () => (audit ? audit.#records : 0),
+    );
+    registry.counter(
+      "portal_audit_lost_records_total",
+      "Audit records that were lost because the output was full or slow.",
+      () => (audit ? audit.#lostRecords : 0),
+    );
+    registry.gauge(
+      "portal_audit_queued_bytes",
+      "Bytes of audit records that wait for the output.",
+      () => (audit ? (audit.#output?.queuedBytes ?? 0) : 0),
+    );
+  }
+
+  /** Writes the remaining records, unless the output hangs. It never rejects. */
+  async close(): Promise<void> {
+    const { clock, log } = this.#dependencies;
+    const output = this.#output;
+    if (output === undefined) return;
+    this.settleCalls();
+    this.#flush();
+    this.#timer?.cancel();
+    this.#markGap();
+    this.#mark({ operation: "AuditStop" });
+    this.#output = undefined;
+    const isIdle = await settlesWithin(clock, closeMs, output.whenIdle());
+    if (isIdle && output.state.droppedLines === this.#droppedLines) return;
+    log.error(`the last audit records are lost, because ${output.name} does not accept them`, {
+      "dropped-lines": output.state.droppedLines - this.#droppedLines,
+      "queued-bytes": output.queuedBytes,
+    });
+  }
+
+  #onRecord(): void {
+    const { clock } = this.#dependencies;
+    this.#records++;
+    if (this.writer.records === 1) {
+      this.#batchStartMs = clock.wallNow();
+      this.#timer?.cancel();
+      this.#timer = clock.setTimer(batchMs, this.#flush);
+    }
+    if (this.writer.length >= batchBytes) this.#flush();
+  }
+
+  readonly #flush = (): void => {
+    const { records } = this.writer;
+    const batch = this.writer.take();
+    const output = this.#output;
+    this.#timer?.cancel();
+    if (output === undefined) return;
+    // A standard stream drops the lines of a failed write, whereas a file repeats the write.
+    const { droppedLines } = output.state;
+    this.#lose(droppedLines - this.#droppedLines);
+    this.#droppedLines = droppedLines;
+    // A gap lasts until half of the queue is free, so that a slow output has few of them.
+    if (output.queuedBytes < this.#maxQueuedBytes / (this.#gap ? 2 : 1)) {
+      this.#markGap();
+      if (records > 0) output.write(batch);
+      return;
+    }
+    this.#lose(records);
+    this.#timer = this.#dependencies.clock.setTimer(gapRetryMs, this.#flush, { unref: true });
+  };
+
+  #lose(records: number): void {
+    if (records === 0) return;
+    const { clock, log } = this.#dependencies;
+    if (this.#gap === undefined)
+      log.error(
+        `audit records are being lost, because ${this.#output?.name} is full or slow; check its disk or its reader`,
+      );
+    this.#gap ??= { lostRecords: 0, sinceMs: this.#batchStartMs, untilMs: 0 };
+    this.#gap.lostRecords += records;
+    this.#gap.untilMs = clock.wallNow();
+    this.#lostRecords += records;
+  }
+
+  #markGap(): void {
+    if (this.#gap === undefined) return;
+    const { lostRecords, sinceMs, untilMs } = this.#gap;
+    const since = new Date(sinceMs).toISOString();
+    this.#gap = undefined;
+    this.#mark({ operation: "AuditGap", lostRecords, since }, untilMs);
+    this.#dependencies.log.warn(`the audit log has a gap of ${lostRecords} records`, { since });
+  }
+
+  #mark(fields: Omit<AuditRecord, "time" | "member">, atMs = this.#dependencies.clock.wallNow()) {
+    const record = { time: new Date(atMs).toISOString(), member: this.#member, ...fields };
+    this.#output?.write(`${jsonOf(record)}\n`);
+  }
+}

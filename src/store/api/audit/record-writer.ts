@@ -1,0 +1,225 @@
+// Encodes audit records (wire/audit-record.ts) as JSON lines, one after another in one buffer.
+//
+// Building an object and serializing it would cost about as much as the put that it describes. The
+// writer copies bytes instead, and reuses the start of the previous record if that is the same. Every
+// text that is not plain ASCII goes through `JSON.stringify`, and controls are escaped for terminals.
+
+import { isUtf8 } from "node:buffer";
+import { unescape as percentDecode } from "node:querystring";
+import { emptyBytes } from "../../../base/bytes.ts";
+import { escapeControls } from "../../../base/text/escape-controls.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import type { AuditCaller, AuditKey } from "../../../wire/audit-record.ts";
+import type { CallOrigin } from "../call-origin.ts";
+import type { CallResult } from "../call-result.ts";
+
+export interface RecordWriterDependencies {
+  readonly clock: Pick<Clock, "wallNow">;
+  /** Called after each complete record. */
+  readonly onRecord: () => void;
+}
+
+export const maxKeyBytes = 4096;
+export const maxTextLength = 256;
+/** Anonymous clients can cause such records, so they must stay small. */
+const maxRejectedKeys = 16;
+const initialBytes = 512 * 1024;
+const [quote, backslash] = [0x22, 0x5c];
+
+const keyStarts = (before: string) => {
+  const start = (action: string) => Buffer.from(`${before}{"action":"${action}","key`);
+  return { put: start("put"), delete: start("delete"), read: start("read"), watch: start("watch") };
+};
+const firstKeyStarts = keyStarts(',"keys":[');
+const nextKeyStarts = keyStarts("},");
+const okResult = Buffer.from(',"result":"ok","revision":');
+
+export class RecordWriter {
+  /** The size and number of the complete records. */
+  length = 0;
+  records = 0;
+  readonly #member: string;
+  readonly #dependencies: RecordWriterDependencies;
+  #buffer = Buffer.allocUnsafe(initialBytes);
+  #at = 0;
+  #keys = 0;
+  #maxKeys = 0;
+  #omittedKeys = 0;
+  #head: Buffer = emptyBytes;
+  #headMs = 0;
+  #headOperation = "";
+
+  constructor(member: string, dependencies: RecordWriterDependencies) {
+    this.#member = jsonOf(member);
+    this.#dependencies = dependencies;
+  }
+
+  get hasKeys(): boolean {
+    return this.#keys > 0;
+  }
+
+  /** Opens a record. Its fields must be added before its keys. It counts only after `end`. */
+  beginCall(
+    operation: string,
+    origin: CallOrigin | undefined,
+    result: CallResult,
+    error: string,
+    revision: number,
+  ): void {
+    this.#at = this.length;
+    this.#keys = this.#omittedKeys = 0;
+    this.#maxKeys = result === "ok" || result === "unknown" ? 0x3fff_ffff : maxRejectedKeys;
+    this.#bytes(this.#headOf(operation));
+    if (origin) {
+      origin.json ??= Buffer.from(`,"caller":${jsonOf(auditCallerOf(origin))}`);
+      this.#bytes(origin.json);
+    }
+    if (result === "ok") this.#bytes(okResult);
+    else this.#text(`,"result":"${result}","error":${jsonOf(shortened(error))},"revision":`);
+    this.#number(revision);
+  }
+
+  field(name: "request", value: unknown): void {
+    this.#text(`,"${name}":${jsonOf(value)}`);
+  }
+
+  lease(id: bigint): void {
+    this.#text(`,"lease":"${BigInt.asUintN(64, id).toString(16).padStart(16, "0")}"`);
+  }
+
+  key(action: AuditKey["action"], source: Buffer, start: number, end: number): void {
+    if (this.#keys === this.#maxKeys) return this.omitKeys(1);
+    this.#bytes((this.#keys++ === 0 ? firstKeyStarts : nextKeyStarts)[action]);
+    this.#keyText(source, start, end);
+    if (end - start > maxKeyBytes) this.#ascii(',"truncated":true');
+  }
+
+  /** An empty `rangeEnd` stands for a single key. */
+  range(action: AuditKey["action"], key: Buffer, rangeEnd: Buffer): void {
+    this.key(action, key, 0, key.length);
+    if (rangeEnd.length === 0 || this.#omittedKeys > 0) return;
+    this.#ascii(',"end');
+    this.#keyText(rangeEnd, 0, rangeEnd.length);
+    if (rangeEnd.length > maxKeyBytes && key.length <= maxKeyBytes)
+      this.#ascii(',"truncated":true');
+  }
+
+  /** Adds the lease of the last key, unless it is 0. */
+  keyLease(id: bigint): void {
+    if (id !== 0n && this.#omittedKeys === 0) this.lease(id);
+  }
+
+  /** Adds the number of keys that the last key or range has deleted. */
+  keyDeleted(count: number): void {
+    this.#ascii(',"deleted":');
+    this.#number(count);
+  }
+
+  omitKeys(count: number): void {
+    this.#omittedKeys += count;
+  }
+
+  end(): void {
+    if (this.#keys > 0) this.#ascii("}]");
+    if (this.#omittedKeys > 0) this.#ascii(`,"omittedKeys":${this.#omittedKeys}`);
+    this.#ascii("}\n");
+    this.length = this.#at;
+    this.records++;
+    this.#dependencies.onRecord();
+  }
+
+  /** Removes and returns the complete records. The bytes are valid until the next record begins. */
+  take(): Buffer {
+    const records = this.#buffer.subarray(0, this.length);
+    if (this.#buffer.length > initialBytes) this.#buffer = Buffer.allocUnsafe(initialBytes);
+    this.length = this.records = 0;
+    return records;
+  }
+
+  #headOf(operation: string): Buffer {
+    const nowMs = this.#dependencies.clock.wallNow();
+    if (nowMs === this.#headMs && operation === this.#headOperation) return this.#head;
+    const [time, name] = [new Date(nowMs).toISOString(), jsonOf(shortened(operation))];
+    this.#head = Buffer.from(`{"time":"${time}","member":${this.#member},"operation":${name}`);
+    this.#headMs = nowMs;
+    this.#headOperation = operation;
+    return this.#head;
+  }
+
+  /** Completes the name of a field, which depends on the encoding, and adds its value. */
+  #keyText(source: Buffer, start: number, keyEnd: number): void {
+    const end = Math.min(keyEnd, start + maxKeyBytes);
+    const buffer = this.#reserve(end - start + 4);
+    let at = this.#at;
+    buffer[at++] = quote;
+    buffer[at++] = 0x3a;
+    buffer[at++] = quote;
+    for (let from = start; from < end; from++) {
+      const byte = source[from] as number;
+      if (byte < 0x20 || byte > 0x7e || byte === quote || byte === backslash)
+        return this.#escapedKeyText(source.subarray(start, end));
+      buffer[at++] = byte;
+    }
+    buffer[at++] = quote;
+    this.#at = at;
+  }
+
+  #escapedKeyText(key: Buffer): void {
+    this.#text(isUtf8(key) ? `":${jsonOf(key.toString())}` : `Base64":"${key.toString("base64")}"`);
+  }
+
+  /** Converting a new number to a string would take longer, because V8 caches the result. */
+  #number(value: number): void {
+    let digits = 1;
+    for (let limit = 10; value >= limit; limit *= 10) digits++;
+    const buffer = this.#reserve(digits);
+    for (let at = this.#at + digits - 1, rest = value; at >= this.#at; at--) {
+      const higher = Math.floor(rest / 10);
+      buffer[at] = 0x30 + (rest - 10 * higher);
+      rest = higher;
+    }
+    this.#at += digits;
+  }
+
+  #bytes(bytes: Buffer): void {
+    this.#reserve(bytes.length).set(bytes, this.#at);
+    this.#at += bytes.length;
+  }
+
+  /** This is faster than `#text` for a few characters. */
+  #ascii(text: string): void {
+    const buffer = this.#reserve(text.length);
+    for (let from = 0; from < text.length; from++) buffer[this.#at++] = text.charCodeAt(from);
+  }
+
+  #text(text: string): void {
+    this.#at += this.#reserve(3 * text.length).write(text, this.#at);
+  }
+
+  #reserve(bytes: number): Buffer {
+    if (this.#at + bytes > this.#buffer.length)
+      this.#buffer = Buffer.concat([this.#buffer], 2 * (this.#at + bytes));
+    return this.#buffer;
+  }
+}
+
+/** Returns JSON that is safe to print in a terminal. */
+export function jsonOf(value: unknown): string {
+  return escapeControls(JSON.stringify(value));
+}
+
+function auditCallerOf(origin: CallOrigin): AuditCaller {
+  const { caller, address, protocol, onBehalfOf, onBehalfOfAddress } = origin;
+  return {
+    name: caller.name,
+    address,
+    library: caller.library,
+    protocol,
+    ...(onBehalfOf && { onBehalfOf: shortened(percentDecode(onBehalfOf)) }),
+    ...(onBehalfOfAddress && { onBehalfOfAddress: shortened(percentDecode(onBehalfOfAddress)) }),
+  };
+}
+
+function shortened(text: string): string {
+  return text.slice(0, maxTextLength);
+}
