@@ -1,0 +1,71 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { expect, test } from "vitest";
+import { silentLogger } from "../../../base/log/logger.ts";
+import { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
+import { Random } from "../../../base/random.ts";
+import { LogOutputs } from "../../../io/log/log-outputs.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import type { AuditRecord } from "../../../wire/audit-record.ts";
+import { AuditLog, batchMs } from "./audit-log.ts";
+
+const maxQueuedBytes = 4096;
+
+/** Returns a log whose output finishes a write only when `drain` is called. */
+function slowLog() {
+  const [clock, registry] = [new ManualClock(), new MetricRegistry()];
+  const written: AuditRecord[] = [];
+  const waiting: (() => void)[] = [];
+  const write = async (bytes: Buffer) => {
+    await new Promise<void>((resolve) => waiting.push(resolve));
+    for (const line of bytes.toString().trim().split("\n")) written.push(JSON.parse(line));
+  };
+  const sink = { write, descriptor: undefined, usesThreadPool: false };
+  const output = new LogOutputs(clock, { write() {} }).add("audit", sink);
+  const log = new AuditLog({ member: "m", maxQueuedBytes }, { clock, log: silentLogger });
+  log.start(output);
+  AuditLog.register(registry, log);
+  const record = (revision: number) => {
+    log.writer.beginCall("Put", undefined, "ok", "", revision);
+    log.writer.end();
+  };
+  const drain = async () => {
+    for (; waiting.length > 0; await turn()) waiting.shift()?.();
+  };
+  return { clock, registry, written, output, log, record, drain };
+}
+
+test.each([1, 2, 3])(
+  "each record is written or counted by a gap at its place, seed %i",
+  async (seed) => {
+    const { clock, registry, written, output, record, drain } = slowLog();
+    const random = new Random(seed);
+    for (let revision = 0; revision < 3000; revision++) {
+      record(revision);
+      clock.advance(random.below(batchMs));
+      if (random.chance(0.01) && revision < 2800) await drain();
+      expect(output.queuedBytes).toBeLessThan(2 * maxQueuedBytes);
+    }
+    // The last gap must be marked although no further record follows.
+    clock.advance(batchMs);
+    await drain();
+    clock.advance(1000);
+    await drain();
+    let [next, lost] = [0, 0];
+    for (const { operation, revision, lostRecords = 0 } of written) {
+      if (operation === "Put") expect(revision).toBe(next++);
+      next += lostRecords;
+      lost += lostRecords;
+    }
+    expect([next, written.at(-1)?.operation]).toEqual([3000, "AuditGap"]);
+    expect(registry.expose()).toContain(`portal_audit_lost_records_total ${lost}\n`);
+  },
+);
+
+test("a hung output delays the close by two seconds at most", async () => {
+  const { clock, log, record, written } = slowLog();
+  record(1);
+  const closing = log.close();
+  await clock.pass(2001);
+  await closing;
+  expect(written).toEqual([]);
+});
