@@ -29,6 +29,7 @@ const defaultSections = [
   "replacement",
 ];
 const extraSections = [
+  "audit",
   "clients",
   "counter",
   "floods",
@@ -37,6 +38,7 @@ const extraSections = [
   "maintenance",
   "native",
   "node",
+  "overhead",
   "repair",
   "tail",
   "writes",

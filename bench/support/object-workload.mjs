@@ -38,7 +38,7 @@ export async function runObjectWorkload({ record, scaled, defer }, store, { obje
   await phase(`List, pages of ${pageSize}`, () => workload.list(scaled(2_000)));
 }
 
-class ObjectWorkload {
+export class ObjectWorkload {
   #clients;
   #compactor;
   #keys;
@@ -67,14 +67,17 @@ class ObjectWorkload {
     const compactions = sleep(firstMs).then(() =>
       drive({ count, perSecond: 1000 / compactionIntervalMs }, () => this.#compact(watchers)),
     );
-    // Each lane has its own objects, so no comparison fails.
-    const perLane = Math.floor(this.#keys.length / inFlight);
-    const updates = drive({ inFlight, ...pace }, (_, lane) =>
-      this.#swap(randomInt(perLane) * inFlight + lane, lane),
-    );
-    const [result] = await Promise.all([updates, compactions]);
+    const [result] = await Promise.all([this.swapRandom(pace), compactions]);
     await watchers.receive(result.count);
     return result;
+  }
+
+  swapRandom(pace) {
+    // Each lane has its own objects, so no comparison fails.
+    const perLane = Math.floor(this.#keys.length / inFlight);
+    return drive({ inFlight, ...pace }, (_, lane) =>
+      this.#swap(randomInt(perLane) * inFlight + lane, lane),
+    );
   }
 
   get(durationMs) {

@@ -1,7 +1,6 @@
 // Request bodies for h2load, each a gRPC message (a 5-byte prefix and a protobuf message). The
 // fields are encoded directly here, so that the load does not depend on the code under test.
 
-const benchKey = "bench-key";
 const value = Buffer.alloc(256, "v");
 
 function varint(number) {
@@ -28,7 +27,9 @@ function grpcMessage(message) {
 
 const put = (key) => Buffer.concat([bytesField(1, key), bytesField(2, value)]);
 
-export const requests = {
-  put: { path: "/etcdserverpb.KV/Put", body: grpcMessage(put(benchKey)) },
-  linearizableRange: { path: "/etcdserverpb.KV/Range", body: grpcMessage(bytesField(1, benchKey)) },
-};
+export const requestsFor = (key) => ({
+  put: { path: "/etcdserverpb.KV/Put", body: grpcMessage(put(key)) },
+  linearizableRange: { path: "/etcdserverpb.KV/Range", body: grpcMessage(bytesField(1, key)) },
+});
+
+export const requests = requestsFor("bench-key");
