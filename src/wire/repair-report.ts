@@ -1,8 +1,9 @@
-// The JSON document in which a member reports its damage, repairs and scrubbing. It travels over
-// plain HTTP and needs no credentials, because a member without a database cannot check any. Programs
-// of different versions exchange it, so fields may be added but not changed.
+// The JSON document in which a member reports its damage, repairs, scrubbing and certificates. It
+// travels over plain HTTP and needs no credentials, because a member without a database cannot check
+// any. Programs of different versions exchange it, so fields may be added but not changed.
 
 import { humanBytes } from "../base/text/human-bytes.ts";
+import { type CertificateReport, isCertificateReport } from "./certificate-report.ts";
 
 export const repairReportPath = "/metrics/repair";
 
@@ -22,6 +23,8 @@ export interface RepairReport {
   readonly scrub: Progress & { readonly completedAtMs?: number | undefined };
   /** How often the process has repaired each kind of damage. */
   readonly repaired: Readonly<Record<string, number>>;
+  /** Absent for earlier releases. */
+  readonly certificates?: readonly CertificateReport[] | undefined;
 }
 
 export interface DamageReport extends Progress {
@@ -43,7 +46,8 @@ export async function readRepairReport(body: Promise<string>): Promise<RepairRep
   try {
     const report: RepairReport = JSON.parse(await body);
     const hasFindings = report.damages.every(({ finding }) => typeof finding === "string");
-    return hasFindings && report.scrub && report.repaired ? report : undefined;
+    if (!hasFindings || !report.scrub || !report.repaired) return undefined;
+    return { ...report, certificates: report.certificates?.filter(isCertificateReport) };
   } catch {
     return undefined;
   }

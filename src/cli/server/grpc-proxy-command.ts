@@ -8,6 +8,7 @@ import { ConfigError } from "../../store/config/config-error.ts";
 import type { SettingsOf } from "../../store/config/flags/flag.ts";
 import { maxAdvertisedStreams } from "../../store/config/flags/server-flags.ts";
 import { parseListenUrls } from "../../store/config/listen-url.ts";
+import { reportCertificates } from "../../store/config/tls/certificate-reports.ts";
 import { readTlsFiles } from "../../store/config/tls/pem-files.ts";
 import { ServerTls } from "../../store/config/tls/server-tls.ts";
 import { GrpcProxy, type GrpcProxyOptions } from "../../store/proxy/grpc-proxy.ts";
@@ -67,6 +68,8 @@ async function proxyOptions(flags: Flags, log: Logger): Promise<GrpcProxyOptions
   );
   const endpoints = discovered.length > 0 ? discovered : flags.endpoints;
   const tls = await listenTls(flags);
+  const upstream = upstreamTls(flags, log);
+  const remedy = "Renew it and restart the proxy";
   return {
     listen: parseListenAddress(flags.listenAddr, "listen-addr"),
     metrics: metricsAddress(flags.metricsAddr),
@@ -74,12 +77,16 @@ async function proxyOptions(flags: Flags, log: Logger): Promise<GrpcProxyOptions
     endpoints,
     syncIntervalMs: flags.syncIntervalMs,
     channel: {
-      tls: upstreamTls(flags, log),
+      tls: upstream,
       connectTimeoutMs: 5_000,
       maxSendMessageBytes: flags.maxSendBytes,
       maxReceiveMessageBytes: flags.maxReceiveBytes,
       ...keepaliveOptions(flags),
     },
+    upstreamCertificates: reportCertificates(
+      [{ flag: "cert", file: flags.cert, pem: upstream?.cert, remedy }],
+      { flag: "cacert", file: flags.cacert, pem: upstream?.ca, remedy },
+    ),
     selfTls: tls && selfTls(tls, flags),
     advertised: flags.advertised,
     resolverPrefix: flags.resolverPrefix,

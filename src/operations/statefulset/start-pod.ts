@@ -18,6 +18,7 @@ import { NotVoterError } from "../../store/member/membership/force-new-cluster.t
 import { clusterIdOf, memberIdOf } from "../../store/member/membership/identity.ts";
 import type { MemberOptions, TransportIdentity } from "../../store/member/open-member.ts";
 import type { Replica } from "../../store/member/replica/replica.ts";
+import { announceCertificates } from "../../store/server/announce-certificates.ts";
 import { ClientListeners } from "../../store/server/client-listeners.ts";
 import { GatedServices } from "../../store/server/gated-services.ts";
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
@@ -151,13 +152,10 @@ class PodStart {
     const status = new StatusLog("waiting to become a member", this.#log, clock);
     const extension = this.#reporting(() => ({ kind: volume }));
     // The pod has no member yet, but it must already pass its liveness probe.
-    const listeners = new ClientListeners(
-      config,
-      new GatedServices(config),
-      await ServerTls.load(config),
-      log,
-    );
+    const gated = new GatedServices(config);
+    const listeners = new ClientListeners(config, gated, await ServerTls.load(config), log);
     const network = await PeerNetwork.open(config, disk, log, clock, extension);
+    const expiryLog = announceCertificates(gated.gate, listeners, network, log);
     try {
       await listeners.open();
       for (;;) {
@@ -174,6 +172,7 @@ class PodStart {
         await delay(clock, intervalMs / 2, signal);
       }
     } finally {
+      expiryLog.close();
       await Promise.all([listeners.close(0), network.close()]);
     }
   }

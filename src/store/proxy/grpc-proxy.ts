@@ -14,12 +14,14 @@ import { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawUnaryHandler, ServerInterceptor } from "../../rpc/grpc/server-types.ts";
 import { type Listener, type ListenOptions, listen } from "../../rpc/http2/listener.ts";
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
+import type { CertificateReport } from "../../wire/certificate-report.ts";
 import { LeaseTimeToLiveResponse } from "../../wire/generated/rpc.ts";
 import { handlerOf } from "../api/http/serve-endpoint.ts";
 import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
 import { bindHost } from "../config/bind-host.ts";
 import { FileReloader } from "../config/file-reloader.ts";
+import { ExpiryLog } from "../config/tls/expiry-log.ts";
 import type { ServerTls } from "../config/tls/server-tls.ts";
 import { ClusterProxy, type ClusterProxyOptions } from "./cluster-proxy.ts";
 import { fetchMetrics } from "./fetch-metrics.ts";
@@ -39,6 +41,8 @@ export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions
   readonly tls: ServerTls | undefined;
   /** TLS options with which the proxy connects to itself for /proxy/health. */
   readonly selfTls: ChannelOptions["tls"];
+  /** The certificates in `channel.tls`, which are not reloaded. */
+  readonly upstreamCertificates?: readonly CertificateReport[];
   readonly namespace: string;
   readonly ordersReads: boolean;
   readonly logsCalls: boolean;
@@ -66,6 +70,7 @@ export class GrpcProxy {
   readonly #listeners: Listener[] = [];
   #tls: ServerTls | undefined;
   #certificates: FileReloader<ServerTls> | undefined;
+  #expiryLog: ExpiryLog | undefined;
 
   /** Throws a `StatusError` if an endpoint is malformed. */
   constructor(options: GrpcProxyOptions, log: Logger, cacheClock: Clock = systemClock) {
@@ -106,7 +111,7 @@ export class GrpcProxy {
 
   /** Starts listening. Rejects if an address cannot be bound. */
   async open(): Promise<void> {
-    const { listen: address, metrics } = this.#options;
+    const { listen: address, metrics, upstreamCertificates = [] } = this.#options;
     const endpoints = proxyEndpoints({
       upstream: this.#upstream,
       self: this.#self,
@@ -124,11 +129,14 @@ export class GrpcProxy {
       this.#log.info("gRPC proxy listening for metrics", { address: metricsAt });
     }
     this.#watchCertificates();
+    const inUse = () => [...(this.#tls?.certificates ?? []), ...upstreamCertificates];
+    this.#expiryLog = new ExpiryLog(inUse, this.#log.named("proxy/certificates"));
     this.#log.info("started gRPC proxy", { address: where });
   }
 
   async close(): Promise<void> {
     this.#certificates?.close();
+    this.#expiryLog?.close();
     this.#watches.close();
     await Promise.all(this.#listeners.map((listener) => listener.close(drainMs)));
     await this.#cluster.close();

@@ -14,6 +14,7 @@ import { type Listener, type ListenOptions, listen, notFound } from "../../rpc/h
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
 import type { Http2Session } from "../../rpc/http2/types.ts";
 import { NativeListener } from "../../rpc/native/native-listener.ts";
+import type { CertificateReport } from "../../wire/certificate-report.ts";
 import { repairReportPath } from "../../wire/repair-report.ts";
 import { FileReloader } from "../config/file-reloader.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
@@ -132,6 +133,11 @@ export class ClientListeners {
     await Promise.all(this.#listeners.map(({ listener }) => listener.close(graceMs)));
     await this.#threads?.close();
     await this.#gated.services?.closeTracing();
+  }
+
+  /** The certificates that new connections use. */
+  get certificates(): readonly CertificateReport[] {
+    return this.#tls?.certificates ?? [];
   }
 
   get #network(): Network {

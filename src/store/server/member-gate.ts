@@ -28,6 +28,7 @@
 
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
+import type { CertificateReport } from "../../wire/certificate-report.ts";
 import { leaseMessagePath } from "../../wire/lease-messages.ts";
 import { describeDamage, repairReportPath } from "../../wire/repair-report.ts";
 import { RepairStatus } from "../member/damage/repair-status.ts";
@@ -97,6 +98,8 @@ const electionTimeoutsUntilDelayed = 3;
 
 export class MemberGate {
   readonly repairStatus = new RepairStatus();
+  /** Lists the certificates in use. Like the repair status, they are reported in every state. */
+  certificates: () => readonly CertificateReport[] = () => [];
   /** True while the replica is out of service and refuses the calls that need the cluster. */
   sendsAway = false;
   readonly #listeners = new Set<() => void>();

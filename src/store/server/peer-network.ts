@@ -9,13 +9,13 @@ import type { Disk } from "../../io/disk/disk.ts";
 import { systemHostNames } from "../../io/dns/host-names.ts";
 import type { HttpReply } from "../../io/net/http-exchange.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
+import type { CertificateReport } from "../../wire/certificate-report.ts";
 import type { PostToPeer } from "../api/auth/login-relay.ts";
 import { PeerEndpoints, type PeerEndpointsSource } from "../api/http/peer-endpoints.ts";
 import { FileReloader } from "../config/file-reloader.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { PeerTls } from "../config/tls/peer-tls.ts";
-import { validityWarning } from "../config/tls/pem-files.ts";
 import type { MemberDependencies, TransportIdentity } from "../member/open-member.ts";
 import type { Replica } from "../member/replica/replica.ts";
 import { HttpPeerClient } from "../peer/peer-client.ts";
@@ -110,8 +110,6 @@ export class PeerNetwork {
         "Reissue it with a different subject or with an authority key identifier";
       log.named("api/server").warn(text, { file: tls.unusableCertificate });
     }
-    const warning = validityWarning(tls.server?.cert);
-    if (warning !== undefined) log.named("api/server").warn(warning, { file: tls.files[0] });
     const network = new PeerNetwork(config, tls, disk, log, clock);
     network.#extension = extension;
     try {
@@ -137,6 +135,11 @@ export class PeerNetwork {
     return this.#config.listenPeerUrls.map(({ url }, i) =>
       url.replace(/:0$/, `:${this.#listeners[i]?.listener.port ?? 0}`),
     );
+  }
+
+  /** The certificates that new connections use. */
+  get certificates(): readonly CertificateReport[] {
+    return this.#tls.certificates;
   }
 
   get metrics(): PeerMetrics | undefined {

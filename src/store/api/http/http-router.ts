@@ -5,11 +5,13 @@ import type { Logger } from "../../../base/log/logger.ts";
 import { type MetricRegistry, metricsContentType } from "../../../base/metrics/metric-registry.ts";
 import { hostOf } from "../../../base/text/address.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
+import type { CertificateReport } from "../../../wire/certificate-report.ts";
 import { repairReportPath } from "../../../wire/repair-report.ts";
 import type { RepairStatus } from "../../member/damage/repair-status.ts";
 import type { CallAudit } from "../audit/call-audit.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import { jsonHeaders, refusalJson } from "../gateway/gateway-status.ts";
+import { registerCertificateMetrics } from "../metrics/certificate-metrics.ts";
 import { registerRepairMetrics } from "../metrics/repair-metrics.ts";
 import {
   type Endpoint,
@@ -33,6 +35,7 @@ export interface HttpRouterOptions {
   readonly health: HealthSource;
   readonly registry: MetricRegistry;
   readonly repairStatus: RepairStatus;
+  readonly certificates?: () => readonly CertificateReport[];
   readonly memberName?: string;
   readonly versions?: () => Versions;
   /** The handler for /v3/. Without it, those paths answer 404. */
@@ -67,6 +70,7 @@ export class HttpRouter {
     const metricsEndpoint = metricsEndpointOf(options.registry);
     const metricsEndpoints = new Map([...health.endpoints(), ["/metrics", metricsEndpoint]]);
     registerRepairMetrics(options.registry, options.repairStatus);
+    if (options.certificates) registerCertificateMetrics(options.registry, options.certificates);
     metricsEndpoints.set(repairReportPath, repairEndpointOf(options));
     this.metrics = handlerOf(metricsEndpoints);
     const { versions } = options;
@@ -179,11 +183,13 @@ function metricsEndpointOf(registry: MetricRegistry): Endpoint {
   };
 }
 
-function repairEndpointOf({ repairStatus, health, memberName: name }: HttpRouterOptions): Endpoint {
+function repairEndpointOf(options: HttpRouterOptions): Endpoint {
+  const { repairStatus, health, memberName: name } = options;
   return getOnly(() => {
     const { damages, scrub, found, repaired } = repairStatus;
     const report = { name, isServing: !health.isStarting?.(), damages, scrub, found, repaired };
-    return reply(200, JSON.stringify(report), "application/json");
+    const certificates = options.certificates?.();
+    return reply(200, JSON.stringify({ ...report, certificates }), "application/json");
   });
 }
 

@@ -34,12 +34,12 @@ export class TestAuthority {
     this.cert = `${certificate.toString("pem")}\n`;
   }
 
-  static async create(name: string): Promise<TestAuthority> {
+  static async create(name: string, validDays = 1): Promise<TestAuthority> {
     const keys = await makeKeys();
     const certificate = await X509CertificateGenerator.createSelfSigned({
       serialNumber: "01",
       name: `CN=${name}`,
-      notAfter: new Date(Date.now() + dayMs),
+      notAfter: new Date(Date.now() + validDays * dayMs),
       signingAlgorithm: algorithm,
       keys,
       extensions: [new BasicConstraintsExtension(true, undefined, true)],
@@ -64,15 +64,19 @@ export class TestAuthority {
   }
 
   /** Issues a certificate that is valid for both server and client authentication. */
-  async issue(commonName: string, names: readonly string[] = ["127.0.0.1"]): Promise<TestPair> {
+  async issue(
+    commonName: string,
+    names: readonly string[] = ["127.0.0.1"],
+    [fromDay, toDay]: readonly [number, number] = [-1, 1],
+  ): Promise<TestPair> {
     const keys = await makeKeys();
     const serial = (this.#issued++).toString(16).padStart(8, "0");
     const certificate = await X509CertificateGenerator.create({
       serialNumber: serial,
       subject: `CN=${commonName}`,
       issuer: this.#certificate.subject,
-      notBefore: new Date(Date.now() - dayMs),
-      notAfter: new Date(Date.now() + dayMs),
+      notBefore: new Date(Date.now() + fromDay * dayMs),
+      notAfter: new Date(Date.now() + toDay * dayMs),
       signingAlgorithm: algorithm,
       publicKey: keys.publicKey,
       signingKey: this.#keys.privateKey,

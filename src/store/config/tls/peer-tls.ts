@@ -10,6 +10,7 @@ import type {
 import { firstMatch } from "../../../base/async/concurrently.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { canonicalAddress } from "../../../base/text/address.ts";
+import type { CertificateReport } from "../../../wire/certificate-report.ts";
 import { fingerprintOf } from "../file-reloader.ts";
 import type { ServerConfig } from "../server-config.ts";
 import {
@@ -19,11 +20,13 @@ import {
   namesIn,
   rejectionReason,
 } from "./certificate-names.ts";
+import { reportCertificates } from "./certificate-reports.ts";
 import { isMistakenForSelfSigned, readPair } from "./pem-files.ts";
 import {
   caOptions,
   checkContext,
   ensureAutoCertificate,
+  listenerChain,
   readRules,
   readServerOptions,
   type TlsSource,
@@ -52,6 +55,7 @@ export class PeerTls {
   readonly client: ConnectionOptions;
   readonly files: readonly string[];
   readonly fingerprint: string;
+  readonly certificates: readonly CertificateReport[];
   /** Path of the certificate if --peer-auto-tls generated it during this load. */
   readonly generatedCertificate: string | undefined;
   /**
@@ -73,7 +77,14 @@ export class PeerTls {
     this.server = certFile === "" ? undefined : readServerOptions(source, "peer-");
     this.client = readClientOptions(source, this.#rules);
     this.generatedCertificate = generatedCertificate;
-    const { cert } = this.client;
+    const { cert, ca } = this.client;
+    this.certificates = reportCertificates(
+      [
+        listenerChain(source, "peer-", this.server),
+        { flag: "peer-client-cert-file", file: clientCertFile, pem: cert },
+      ],
+      { flag: "peer-trusted-ca-file", file: trustedCaFile, pem: ca },
+    );
     const isUnusable = Buffer.isBuffer(cert) && isMistakenForSelfSigned(cert);
     this.unusableCertificate = isUnusable ? clientCertFile || certFile : undefined;
   }

@@ -12,11 +12,13 @@ import type {
 } from "node:tls";
 import { errorText } from "../../../base/error-text.ts";
 import { checkTlsOptions } from "../../../io/net/tls-accept.ts";
+import type { CertificateReport } from "../../../wire/certificate-report.ts";
 import { ConfigError } from "../config-error.ts";
 import { fingerprintOf } from "../file-reloader.ts";
 import { isWildcard, type ListenUrl } from "../listen-url.ts";
 import type { ServerConfig } from "../server-config.ts";
 import { type CertificateRules, rejectionReason } from "./certificate-names.ts";
+import { type LoadedPem, reportCertificates } from "./certificate-reports.ts";
 import { cipherList } from "./cipher-suites.ts";
 import { readAuthorities, readPair, readRevocations, readSystemAuthorities } from "./pem-files.ts";
 
@@ -40,6 +42,7 @@ export class ServerTls {
   readonly options: TlsOptions;
   readonly files: readonly string[];
   readonly fingerprint: string;
+  readonly certificates: readonly CertificateReport[];
   /** Path of the certificate if --auto-tls generated it during this load. */
   readonly generatedCertificate: string | undefined;
   readonly #source: TlsSource;
@@ -52,6 +55,8 @@ export class ServerTls {
     this.files = all.filter((file) => file !== "");
     this.fingerprint = fingerprintOf(this.files);
     this.options = readServerOptions(source, "");
+    const bundle = { flag: "trusted-ca-file", file: trustedCaFile, pem: this.options.ca };
+    this.certificates = reportCertificates([listenerChain(source, "", this.options)], bundle);
     // Portal never uses this pair, but like etcd it reports invalid files.
     if (clientCertFile !== "") readPair(clientCertFile, clientKeyFile, "client-");
     this.#rules = readRules(settings, "--client-crl-file");
@@ -103,6 +108,18 @@ export async function ensureAutoCertificate(
     else if (listen.target.kind === "tcp") hosts.push(listen.target.host);
   }
   return ensureSelfSigned(join(dataDir, "fixtures", role), hosts, settings.selfSignedValidityYears);
+}
+
+/** Describes the chain in a listener's options. `prefix` selects the flag names. */
+export function listenerChain(
+  { settings, certFile: file }: TlsSource,
+  prefix: "" | "peer-",
+  options: TlsOptions | undefined,
+): LoadedPem {
+  const pem = options?.cert;
+  if (settings.certFile !== "") return { flag: `${prefix}cert-file`, file, pem };
+  const remedy = "Delete the file and restart to generate a new one";
+  return { flag: `${prefix}auto-tls`, file, pem, remedy };
 }
 
 export function readRules(settings: TlsSettings, crlFlag: string): CertificateRules {
