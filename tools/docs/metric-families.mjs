@@ -3,7 +3,10 @@
 // A member's families declare no label names, so these are read from the samples of a running
 // in-memory member. The member is exercised until every family has a sample.
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { Registry } from "prom-client";
 import { createLogger } from "../../dist/src/base/log/logger.js";
@@ -18,7 +21,13 @@ const processFamily = /^(process|os)_/;
 
 /** Returns the families of a member and of a gRPC proxy. */
 export async function serverFamilies() {
-  const flags = { "listen-peer-urls": "http://127.0.0.1:0" };
+  // The directory holds only the generated certificate.
+  const dataDir = mkdtempSync(join(tmpdir(), "portal-metrics-"));
+  const flags = {
+    "listen-peer-urls": "http://127.0.0.1:0",
+    "peer-auto-tls": true,
+    "data-dir": dataDir,
+  };
   const outputs = { states: () => [{ name: "stderr", stalledMs: 0, droppedLines: 0 }] };
   const log = createLogger({
     level: "fatal",
@@ -38,6 +47,7 @@ export async function serverFamilies() {
   } finally {
     await portal.close();
     silentPeer.close();
+    rmSync(dataDir, { recursive: true });
   }
 }
 

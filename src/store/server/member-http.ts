@@ -46,6 +46,7 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
     health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000, gate),
     registry,
     repairStatus: gate.repairStatus,
+    certificates: gate.certificates,
     memberName: config.member.name,
     versions: () => versionsOf(replica),
     gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,
@@ -72,7 +73,8 @@ export function httpWithoutReplica(
   registerProcessMetrics(registry, Date.now() / 1000 - process.uptime());
   if (diskMonitor) registerDiskStall(registry, diskMonitor);
   const health = openingHealth(gate, diskMonitor);
-  const about = { repairStatus: gate.repairStatus, memberName: config.member.name };
+  const { repairStatus, certificates } = gate;
+  const about = { repairStatus, certificates, memberName: config.member.name };
   return new HttpRouter({ health, registry, ...about, log: silentLogger, ...config.http });
 }
 

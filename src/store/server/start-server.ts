@@ -25,12 +25,12 @@ import type { FlagTexts } from "../config/flags/flag-table.ts";
 import { LimitsFile } from "../config/limits-file.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import { validityWarning } from "../config/tls/pem-files.ts";
 import { ServerTls } from "../config/tls/server-tls.ts";
 import { refuseOlderMember } from "../member/compat/format-one.ts";
 import type { Registry } from "../member/membership/discovery.ts";
 import type { MemberDependencies, MemberOptions } from "../member/open-member.ts";
 import { openRepairingMember, type RepairingMember } from "../member/repairing-member.ts";
+import { announceCertificates } from "./announce-certificates.ts";
 import { withBootstrapLookups } from "./bootstrap-lookups.ts";
 import { ClientListeners } from "./client-listeners.ts";
 import { DatabaseFileLock } from "./database-file-lock.ts";
@@ -164,7 +164,9 @@ export async function startServer(
     ...network?.dependencies,
   };
   let running: RepairingMember | undefined;
+  const expiryLog = announceCertificates(gate, listeners, network, log);
   const close = async () => {
+    expiryLog.close();
     await Promise.all([host.stop(), listeners.close(drainMs)]);
     await closeAll(
       () => running?.close(),
@@ -208,8 +210,6 @@ async function loadTls(config: ServerConfig, log: Logger): Promise<ServerTls | u
   const tls = await ServerTls.load(config);
   if (tls?.generatedCertificate !== undefined)
     log.warn("generated a self-signed certificate", { file: tls.generatedCertificate });
-  const warning = validityWarning(tls?.options.cert);
-  if (warning !== undefined) log.warn(warning, { file: tls?.files[0] });
   return tls;
 }
 

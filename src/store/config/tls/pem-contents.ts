@@ -33,10 +33,7 @@ export function describeContents(bytes: Buffer): string {
  * Describes why the certificate is expired or not yet valid. Returns undefined if it is currently
  * valid.
  */
-export function describeValidityProblem({
-  validFrom,
-  validTo,
-}: X509Certificate): string | undefined {
+function describeValidityProblem({ validFrom, validTo }: X509Certificate): string | undefined {
   const [from, to, now] = [new Date(validFrom), new Date(validTo), new Date(realDateNow())];
   if (now > to) return `expired at ${to.toISOString()}`;
   return now < from ? `is not valid before ${from.toISOString()}` : undefined;

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { TestAuthority } from "../testing/test-authority.ts";
-import { readTlsFiles, validityWarning } from "./pem-files.ts";
+import { readTlsFiles } from "./pem-files.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-pem-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -49,11 +49,4 @@ test.each<[RegExp, Contents]>([
   [/does not belong .*"CN=authority", .*"CN=server"/, { cert: sound.ca + cert }],
 ])("explains why a file is unusable: %s", (message, contents) => {
   expect(() => read(contents)).toThrow(message);
-});
-
-test("reports an expired certificate", async () => {
-  expect(
-    validityWarning(Buffer.from((await authority.createIntermediate("old", -1)).cert)),
-  ).toMatch(/expired at 2/);
-  expect(validityWarning(Buffer.from(cert))).toBeUndefined();
 });

@@ -8,12 +8,7 @@ import { errorText } from "../../../base/error-text.ts";
 import { normalizePem, pemBlocks } from "../../../io/net/pem.ts";
 import { readEnvironment } from "../../../io/platform/environment.ts";
 import { ConfigError, readFlagFile } from "../config-error.ts";
-import {
-  describeContents,
-  describeValidityProblem,
-  isCertificate,
-  isPrivateKey,
-} from "./pem-contents.ts";
+import { describeContents, isCertificate, isPrivateKey } from "./pem-contents.ts";
 import { parseRevocationList, type RevokedSerials } from "./revocation-list.ts";
 
 /** A certificate chain, leaf first, and the leaf's private key. */
@@ -90,17 +85,6 @@ function readPairOf(
           ? `The key matches certificate ${own + 1} in that file, but its certificate must come first.`
           : "",
     },
-  );
-}
-
-/** Returns a warning if the certificate is expired or not yet valid, or undefined otherwise. */
-export function validityWarning(cert: unknown): string | undefined {
-  const problem = Buffer.isBuffer(cert)
-    ? describeValidityProblem(new X509Certificate(cert))
-    : undefined;
-  return (
-    problem &&
-    `the certificate ${problem}, so connections will be refused. Renew it or correct the system clock`
   );
 }
 
