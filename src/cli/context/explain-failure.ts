@@ -186,6 +186,9 @@ async function tlsHint(
   if (/altnames/.test(error.message)) {
     return `the server's certificate is for other names; use one of them in ${flags.endpoints}, or reissue it with this name in subjectAltName`;
   }
+  if (/certificate has expired/.test(error.message)) {
+    return "renew the server's certificate or its CA, or correct the system clock; `portal cluster health` shows the dates";
+  }
   const contents = async (pem: unknown) =>
     (await import("../../store/config/tls/pem-contents.ts")).describeContents(
       Buffer.from(String(pem)),

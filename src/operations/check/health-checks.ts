@@ -28,6 +28,8 @@ export interface HealthCheck {
   readonly text: string;
   /** Additional lines of explanation. */
   readonly details?: readonly string[];
+  /** The certificates that were checked. Only the JSON output lists them. */
+  readonly certificates?: readonly Readonly<Record<string, string>>[];
 }
 
 /**

@@ -24,6 +24,7 @@ import {
   commandGroup,
 } from "../../context/command-run.ts";
 import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
+import type { CertificateSurvey } from "./certificate-survey.ts";
 import { fetchRepairReport } from "./fetch-repair-report.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {
@@ -44,7 +45,7 @@ export function clusterCommand(cli: Cli, program: Command): Command {
     usage: "health",
     summary: "Check the cluster's health and report any problems",
     details:
-      "Checks the quorum, the leader, linearizable reads, alarms, lag, space, damage and the last scrub. Exits with status 1 if a check fails. Warnings do not affect the exit status.",
+      "Checks the quorum, the leader, linearizable reads, alarms, lag, space, damage, the last scrub and the expiry of certificates. Exits with status 1 if a check fails. Warnings do not affect the exit status.",
     examples: ["portal cluster health", "portal cluster health -w json"],
     action: health,
   });
@@ -60,14 +61,22 @@ async function status(run: CommandRun): Promise<void> {
 }
 
 async function health(run: CommandRun): Promise<void> {
+  const { CertificateSurvey } = await import("./certificate-survey.ts");
+  const survey = new CertificateSurvey(run.globals);
   const checks = await run.withClient(async (client) => {
     const reading = tryRead(client, run);
-    let report = await gather(client, run).catch((error) => printOutage(run, error));
+    let report = await gather(client, run, survey).catch((error) =>
+      printOutage(run, survey, error),
+    );
     const readResult = await reading;
-    if (readResult !== true) return checkHealth(report, readResult);
     // The read has probably waited for an election, so the report is out of date.
-    if (leaderOf(report) === undefined) report = await gather(client, run).catch(() => report);
-    return checkHealth(report, readResult, await findStuck(report, run));
+    if (readResult === true && leaderOf(report) === undefined)
+      report = await gather(client, run, survey).catch(() => report);
+    const stuck = readResult === true ? await findStuck(report, run) : [];
+    const started = report.members
+      .filter(({ role }) => role !== "unstarted")
+      .map((one) => ({ ...one, name: one.member.name, hasResponded: one.role !== "unreachable" }));
+    return [...checkHealth(report, readResult, stuck), ...(await survey.check(started))];
   });
   await run.print(clusterHealthView(checks));
   if (checks.some(({ verdict }) => verdict === "failed")) throw unhealthy(checks);
@@ -78,19 +87,34 @@ function unhealthy([first]: readonly HealthCheck[]): OperationError {
   return new OperationError("unhealthy cluster", hint);
 }
 
-function gather(client: Client, run: CommandRun): Promise<ClusterReport> {
-  return gatherReport(client, endpointQuerier(run), (one) => fetchRepairReport(run, one));
+function gather(
+  client: Client,
+  run: CommandRun,
+  survey?: CertificateSurvey,
+): Promise<ClusterReport> {
+  return gatherReport(client, endpointQuerier(run), (one) => fetchAndSurvey(run, one, survey));
+}
+
+/** Runs both requests at once, so that a hung member costs only one timeout. */
+async function fetchAndSurvey(run: CommandRun, endpoint: string, survey?: CertificateSurvey) {
+  const [repair] = await Promise.all([fetchRepairReport(run, endpoint), survey?.visit(endpoint)]);
+  return repair;
 }
 
 /** Prints what the endpoints report if no member could be listed, and throws. */
-async function printOutage(run: CommandRun, error: StatusError): Promise<never> {
+async function printOutage(
+  run: CommandRun,
+  survey: CertificateSurvey,
+  error: StatusError,
+): Promise<never> {
   if (error.code !== Status.UNAVAILABLE && error.code !== Status.DEADLINE_EXCEEDED) throw error;
   const ask = async (endpoint: string) => ({
     endpoint,
-    repair: await fetchRepairReport(run, endpoint),
+    repair: await fetchAndSurvey(run, endpoint, survey),
   });
   const endpoints = await Promise.all(run.globals.endpoints.map(ask));
-  const checks = checkOutage(endpoints);
+  const named = endpoints.map((one) => ({ ...one, name: one.repair?.name || one.endpoint }));
+  const checks = [...checkOutage(endpoints), ...(await survey.check(named))];
   await run.print(clusterHealthView(checks));
   // The connection's error would distract from a member that has said why it does not serve.
   throw endpoints.some(({ repair }) => repair?.isServing === false) ? unhealthy(checks) : error;
