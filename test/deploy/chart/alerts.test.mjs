@@ -1,4 +1,4 @@
-// Evaluates the chart's backup alerts with `promtool test rules`.
+// Evaluates the chart's backup and certificate alerts with `promtool test rules`.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
@@ -78,7 +78,30 @@ const { render } = offlineHelm(folder);
 test("alerts on every lasting backup failure, and on no brief one", () => {
   const backup = { enabled: true, test: { every: "1h" } };
   const { spec } = render({ backup, monitoring: { enabled: true } })("PrometheusRule");
-  const tests = { rule_files: ["rules.json"], tests: situations.map(testOf) };
+  testRules(spec, situations.map(testOf));
+});
+
+test("alerts on a certificate from when its renewal is due until it is renewed", () => {
+  const { spec } = render({ monitoring: { enabled: true } })("PrometheusRule");
+  const labels = '{namespace="default", job="portal-headless", file="tls.crt"}';
+  const input_series = [
+    { series: `portal_certificate_renewal_due${labels}`, values: "0x53 1x15 0x10" },
+    { series: `portal_certificate_expiry_timestamp_seconds${labels}`, values: "3600x69 7800x10" },
+  ];
+  const firing = { "50m": [], "60m": ["Expiring"], "65m": ["Expiring", "Expired"], "75m": [] };
+  const promql_expr_test = Object.entries(firing).map(([eval_time, alerts]) => ({
+    expr: 'max by (alertname) (ALERTS{file="tls.crt", alertstate="firing"})',
+    eval_time,
+    exp_samples: alerts.map((one) => ({
+      labels: `{alertname="PortalCertificate${one}"}`,
+      value: 1,
+    })),
+  }));
+  testRules(spec, [{ interval: "1m", input_series, promql_expr_test }]);
+});
+
+function testRules(spec, cases) {
+  const tests = { rule_files: ["rules.json"], tests: cases };
   writeFileSync(join(folder, "rules.json"), JSON.stringify(spec));
   writeFileSync(join(folder, "tests.json"), JSON.stringify(tests));
   const options = { cwd: folder, encoding: "utf8" };
@@ -88,7 +111,7 @@ test("alerts on every lasting backup failure, and on no brief one", () => {
     options,
   );
   assert.equal(status, 0, stdout + stderr);
-});
+}
 
 function testOf([name, changesAt, alerts]) {
   const job = 'namespace="default", job="portal-backup"';

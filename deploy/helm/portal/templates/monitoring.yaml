@@ -95,6 +95,17 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: A member of {{ $name }} does not complete its daily scrub. Read its log, and run portal endpoint scrub.
+        - alert: PortalCertificateExpiring
+          expr: portal_certificate_renewal_due{{ $members }} == 1
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: A certificate of {{ $name }} in {{ "{{ $labels.file }}" }} is due for renewal. Renew its Secret. Run portal cluster health to see the date.
+        - alert: PortalCertificateExpired
+          expr: portal_certificate_expiry_timestamp_seconds{{ $members }} < time()
+          labels: { severity: critical }
+          annotations:
+            summary: A certificate of {{ $name }} in {{ "{{ $labels.file }}" }} expired at {{ "{{ $value | humanizeTimestamp }}" }}, so new connections fail. Renew its Secret.
         - alert: PortalSlowWal
           expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{{ $members }}[5m])) > 0.1
           for: 10m
