@@ -13,6 +13,13 @@ export function announceCertificates(
   network: PeerNetwork | undefined,
   log: Logger,
 ): ExpiryLog {
-  gate.certificates = () => [...listeners.certificates, ...(network?.certificates ?? [])];
+  let [reported] = listeners.certificates;
+  gate.certificates = () => {
+    // Both ports often share a file. A health check's handshake reloads it only for the client port,
+    // so a check that directly follows a renewal would still see the old peer certificate.
+    if (listeners.certificates[0] !== reported) network?.checkCertificates();
+    [reported] = listeners.certificates;
+    return [...listeners.certificates, ...(network?.certificates ?? [])];
+  };
   return new ExpiryLog(gate.certificates, log.named("api/server"));
 }

@@ -142,6 +142,11 @@ export class PeerNetwork {
     return this.#tls.certificates;
   }
 
+  /** Reloads the certificates at once if their files have changed. */
+  checkCertificates(): void {
+    this.#certificates?.check();
+  }
+
   get metrics(): PeerMetrics | undefined {
     return this.#transport?.metrics;
   }

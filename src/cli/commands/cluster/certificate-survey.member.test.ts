@@ -63,7 +63,13 @@ async function start(file: string, more: Partial<Record<FlagName, string>> = {})
 }
 
 test("a renewal clears the warning, and a failed reload does not", async () => {
-  const { logged, get, health } = await start(await issue("m1.pem", 10.5));
+  const file = await issue("m1.pem", 10.5);
+  const { logged, get, health } = await start(file, {
+    "listen-peer-urls": "https://127.0.0.1:0",
+    "peer-cert-file": file,
+    "peer-key-file": file,
+    "peer-trusted-ca-file": caFile,
+  });
   expect(logged()).toMatch(/expires in 10 days, at 2.*Renew it.*m1\.pem/);
   saved("m1.pem", (await authority.issue("without key", undefined, [-1, 364])).cert);
   const { code, text } = await health();
@@ -142,6 +148,8 @@ test("the gRPC proxy logs the certificates of both sides", async () => {
     stdout: log,
     stderr: log,
     environment: {},
+    tool: "portal",
+    uptimeMs: () => 0,
     onSignal,
   });
   expect(String(log.read())).toMatch(/replace the file.*front\.pem.*restart the proxy.*back\.pem/s);
