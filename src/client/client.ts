@@ -8,6 +8,7 @@ import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";
 import { patienceFor } from "../io/time/failover-timing.ts";
 import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
+import { onBehalfOfMetadata } from "../wire/audit-record.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
@@ -72,6 +73,12 @@ export interface ClientOptions {
   readonly holdsProcess?: boolean;
 }
 
+/** @internal The person or token for which a server makes a call, and the address of its request. */
+export interface Party {
+  readonly name: string;
+  readonly address: string;
+}
+
 /** Replacements for the clock, randomness and transport, intended for tests. */
 export interface ClientDependencies {
   /** @internal */
@@ -80,6 +87,12 @@ export interface ClientDependencies {
   readonly idleTimeoutMs?: number;
   /** @internal Allows `setEndpoints`. */
   readonly hasChangingEndpoints?: boolean;
+  /** @internal The name under which members list this program. Defaults to "portal-client". */
+  readonly userAgent?: string;
+  /** @internal Metadata for every call. */
+  readonly metadata?: Readonly<Record<string, string>>;
+  /** @internal The login of another client, which replaces that of the `auth` option. */
+  readonly tokens?: TokenSource | undefined;
   /**
    * The clock for timeouts and lease expiry. It should keep advancing while the machine is
    * suspended.
@@ -160,7 +173,7 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
     super(new Keyspace(options.namespace), connections);
     this.#connections = connections;
     this.#options = options;
-    this.#dependencies = dependencies;
+    this.#dependencies = { ...dependencies, tokens: undefined };
     this.endpoints = connections.endpoints;
     this.tls = options.tls;
     this.cluster = new Cluster(connections.caller);
@@ -178,6 +191,22 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   as(token: string): Client {
     const transport = { ...this.#connections.caller.transport, close: async () => {} };
     return new Client({ ...this.#options, auth: { token } }, { ...this.#dependencies, transport });
+  }
+
+  /**
+   * @internal Like `as`, but the returned client shares this client's login, and names `party` in
+   * every call for the audit log. It holds no resources once its watches and leases have ended.
+   */
+  onBehalfOf({ name, address }: Party): Client {
+    const { caller, tokens } = this.#connections;
+    const transport = { ...caller.transport, close: async () => {} };
+    // The round trip replaces lone surrogates, which `encodeURIComponent` rejects.
+    const encode = (text: string) => encodeURIComponent(Buffer.from(text).toString());
+    const metadata = {
+      [onBehalfOfMetadata.name]: encode(name),
+      [onBehalfOfMetadata.address]: encode(address),
+    };
+    return new Client(this.#options, { ...this.#dependencies, transport, tokens, metadata });
   }
 
   /**
@@ -259,6 +288,7 @@ function expandEndpoints(
 interface Connections extends SharedConnections {
   readonly endpoints: string[];
   readonly keepAlive: KeepAlive;
+  readonly tokens: TokenSource | undefined;
 }
 
 function connect(options: ClientOptions, dependencies: ClientDependencies): Connections {
@@ -276,6 +306,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? defaultMaxReceiveMessageBytes,
       idleTimeoutMs: dependencies.idleTimeoutMs,
       hasChangingEndpoints: dependencies.hasChangingEndpoints,
+      userAgent: dependencies.userAgent,
       token: () => tokens?.current,
     });
   const timeoutMs = toTimeLimitMs(options.timeoutMs ?? defaultTimeoutMs);
@@ -284,9 +315,10 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     minDelayMs = 25,
     maxDelayMs = 1_000,
   } = retryRules.read(options.retry ?? {});
-  const tokens = auth ? tokenSource(transport, auth, timeoutMs) : undefined;
+  const tokens =
+    dependencies.tokens ?? (auth ? tokenSource(transport, auth, timeoutMs) : undefined);
   const caller = new Caller(
-    { timeoutMs, retry: { attempts, minDelayMs, maxDelayMs } },
+    { timeoutMs, retry: { attempts, minDelayMs, maxDelayMs }, metadata: dependencies.metadata },
     {
       transport,
       clock: dependencies.clock ?? systemClock,
@@ -306,6 +338,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     multiplexer: new WatchMultiplexer(caller),
     leases,
     keepAlive,
+    tokens,
   };
 }
 

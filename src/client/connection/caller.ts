@@ -52,6 +52,8 @@ type CallRules = { read(options: CallOptions): CallOptions };
 export interface CallerOptions {
   readonly timeoutMs: number;
   readonly retry: RetryOptions;
+  /** Metadata for every call. */
+  readonly metadata?: Readonly<Record<string, string>> | undefined;
 }
 
 export interface CallerDependencies {
@@ -311,7 +313,8 @@ export class Caller {
     const deadlineMs = this.#deadlineOf(options, Number.POSITIVE_INFINITY);
     const tokens = this.#tokens;
     const credentials = token ?? (tokens && (await this.#logIn(tokens, signal, deadlineMs)));
-    return this.#rpcOptions(signal, deadlineMs, credentials, { hasleader: "true", ...metadata });
+    const allMetadata = { hasleader: "true", ...this.#options.metadata, ...metadata };
+    return this.#rpcOptions(signal, deadlineMs, credentials, allMetadata);
   }
 
   /** Records a stream failure. If a stale token caused it, the next call logs in again. */
@@ -349,7 +352,7 @@ export class Caller {
     signal: AbortSignal | undefined,
     deadlineMs: number,
     token: string | undefined,
-    metadata?: Readonly<Record<string, string>>,
+    metadata = this.#options.metadata,
   ): RpcCallOptions {
     const options: { signal?: AbortSignal; timeoutMs?: number; metadata?: Metadata } = {};
     if (deadlineMs !== Number.POSITIVE_INFINITY) {

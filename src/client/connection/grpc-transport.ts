@@ -32,6 +32,7 @@ export interface TransportOptions {
   readonly holdsProcess?: boolean;
   readonly idleTimeoutMs?: number | undefined;
   readonly hasChangingEndpoints?: boolean | undefined;
+  readonly userAgent?: string | undefined;
   readonly connectTimeoutMs: number;
   readonly maxReceiveMessageBytes: number;
   /** Returns the client's current auth token, if it has one. */
@@ -66,7 +67,7 @@ export function connectTransport(options: TransportOptions): Transport {
     // `CallOrder` limits the calls, so that a client accepts as many before it connects as afterwards.
     pendingCallsMax: 2 * maxCalls,
     http2Options: { keepsOrder: true, pendingStreamsMax: 2 * maxCalls },
-    userAgent: "portal-client",
+    userAgent: options.userAgent ?? "portal-client",
   };
   const openChannel = (order: readonly string[], searchEnd?: AbortSignal) => {
     if (!searchEnd) return new Channel(order, channelOptions);
