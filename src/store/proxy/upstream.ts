@@ -18,6 +18,7 @@ import { RpcError } from "../../rpc/grpc/rpc-error.ts";
 import type { ServerCall } from "../../rpc/grpc/server-types.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
+import { onBehalfOfMetadata } from "../../wire/audit-record.ts";
 import { MemberListRequest, MemberListResponse } from "../../wire/generated/rpc.ts";
 import { archiveMetadata } from "../../wire/snapshot-format.ts";
 
@@ -173,7 +174,14 @@ function borrowed(channel: Channel): Transport {
   return { ...transportOver(channel), close: async () => {} };
 }
 
-const forwardedNames = ["token", "authorization", "hasleader", archiveMetadata.name] as const;
+const forwardedNames = [
+  "token",
+  "authorization",
+  "hasleader",
+  archiveMetadata.name,
+  onBehalfOfMetadata.name,
+  onBehalfOfMetadata.address,
+] as const;
 
 /** Returns the part of a call's metadata that is forwarded to the cluster. */
 export function forwardedMetadataOf(call: Pick<ServerCall, "metadata">): ForwardedMetadata {
