@@ -173,7 +173,10 @@ export class CommandRun {
     if (this.globals.debug) this.cli.note(`debug: connecting to ${endpoints.join(", ")}`);
     let client: Client | undefined;
     try {
-      client = new Client({ ...options, holdsProcess: true }, dependencies);
+      client = new Client(
+        { ...options, holdsProcess: true },
+        { userAgent: "portal-cli", ...dependencies },
+      );
       return await use(client);
     } catch (error) {
       const { explainFailure } = await import("./explain-failure.ts");

@@ -17,7 +17,12 @@ test.for([
     const timers = vi.spyOn(clock, "setTimer");
     const globals = { endpointsSource, caFile } as GlobalOptions;
     const withClient = vi.fn((use) => use({}));
-    await withServiceClient({ globals, withClient }, { clock, log: silentLogger }, async () => {});
+    await withServiceClient(
+      { globals, withClient },
+      "portal-agent",
+      { clock, log: silentLogger },
+      async () => {},
+    );
     expect(timers).toHaveBeenCalledTimes(follows ? 1 : 0);
   },
 );

@@ -13,18 +13,23 @@ import type { CommandRun } from "./command-run.ts";
  */
 export async function withServiceClient(
   run: Pick<CommandRun, "globals" | "withClient">,
+  userAgent: string,
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
   serve: (client: Client) => Promise<void>,
 ): Promise<void> {
   const { endpoints, endpointsSource, caFile } = run.globals;
   if (endpointsSource === "flag" || caFile !== trustedPath)
-    return run.withClient(serve, endpoints, { clock });
+    return run.withClient(serve, endpoints, { clock, userAgent });
   const { followMembers } = await import("../../operations/setup/cluster/follow-members.ts");
   const serveAndFollow = (client: Client) => {
     const following = followMembers({ client, clock, log, ownAddresses });
     return serve(client).finally(() => following.cancel());
   };
-  return run.withClient(serveAndFollow, endpoints, { clock, hasChangingEndpoints: true });
+  return run.withClient(serveAndFollow, endpoints, {
+    clock,
+    userAgent,
+    hasChangingEndpoints: true,
+  });
 }
 
 function ownAddresses(): string[] {

@@ -97,7 +97,7 @@ export async function runTransfer(
     for (const part of components) await part.stop();
     log.info("ended");
   };
-  await withServiceClient(run, { clock, log }, serve);
+  await withServiceClient(run, "portal-transfer", { clock, log }, serve);
 }
 
 async function openDeployPort(

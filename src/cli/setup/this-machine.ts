@@ -12,7 +12,10 @@ import { tryAddress } from "../../scheduler/agent/lease/member-probe.ts";
 import type { CommandRun } from "../context/command-run.ts";
 
 export const connect = (own: ClientOptions) =>
-  new Client({ ...own, timeoutMs: 30_000, retry: { attempts: 4 }, holdsProcess: true });
+  new Client(
+    { ...own, timeoutMs: 30_000, retry: { attempts: 4 }, holdsProcess: true },
+    { userAgent: "portal-cli" },
+  );
 
 export function clusterDependencies(run: CommandRun) {
   const probe = (ip: string, port: number) =>

@@ -181,7 +181,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
     if (stopsWorkers) await notices.extendTimeout(maxStopMs);
     await shutDown(agent, stopsWorkers, log);
   };
-  await withServiceClient(run, { clock, log }, serve);
+  await withServiceClient(run, "portal-agent", { clock, log }, serve);
 }
 
 async function checkUser({ workersAs, isolateApps }: AgentFlags, log: Logger): Promise<void> {
