@@ -17,6 +17,7 @@ import { trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import { limitBodies } from "../../scheduler/transfer/http/request-bodies.ts";
+import { RequestTokens } from "../../scheduler/transfer/http/session.ts";
 import { transferRoutes } from "../../scheduler/transfer/rest/routes.ts";
 import { httpGetText } from "../../store/proxy/fetch-metrics.ts";
 import { shareConnections } from "./share-connections.ts";
@@ -77,10 +78,14 @@ export async function openTransferServer(
   // The routes use a client without credentials, so a request has only the permissions of its own
   // token.
   const anonymous = client.as("");
-  await server.register(transferRoutes, { store: new ClientStore(anonymous), client, hosts, log });
+  // The dashboard's page also calls the REST API, so both must know its sessions.
+  const tokens = new RequestTokens(client);
+  const store = new ClientStore(anonymous);
+  await server.register(transferRoutes, { store, client, tokens, hosts, log });
   const fetchText = (url: string, timeoutMs: number) =>
     httpGetText(url, client.tls ?? {}, timeoutMs);
-  if (hasDashboard) await server.register(dashboardPlugin, { client, hosts, fetchText, log, tool });
+  if (hasDashboard)
+    await server.register(dashboardPlugin, { client, tokens, hosts, fetchText, log, tool });
   else server.get("/", async () => ({ message: "Portal Transfer", calls: "/openapi.json" }));
   const url = await listen(server, options, log);
   return {
@@ -107,6 +112,8 @@ export function createServer(tls: TransferServerOptions["tls"]): FastifyInstance
   const server: FastifyInstance = fastify({ ...common, ...(https && { https }) } as typeof common);
   if (tls) trustIntermediates(server.server as unknown as TlsServer, tls);
   server.server.on("connection", (socket) => socket.setKeepAlive(true, tcpKeepAliveMs));
+  // Node caches the address at its first use, and cannot look it up once the client has left.
+  server.server.prependListener("request", ({ socket }) => socket.remoteAddress);
   server.server.maxConnections = maxConnections;
   limitHeaders(server.server, (status, message) => ({
     headers: { "content-type": "application/json" },

@@ -115,7 +115,7 @@ export async function accessRoutes(server: FastifyInstance, context: RouteContex
       // The change has invalidated the caller's token.
       context.tokens.forget(request.headers);
       if (request.headers.authorization === undefined) {
-        const token = await context.tokens.signIn(request.ip, self, change.password);
+        const token = await context.tokens.signIn(request, "dashboard", self, change.password);
         reply.header("set-cookie", sessionCookie(token, request.protocol === "https"));
       }
     }

@@ -83,14 +83,14 @@ export class ClusterMonitor {
 
   /**
    * Returns the cluster's status and the ticks later than `after`. Rejects if `token` is invalid or
-   * the store is unreachable.
+   * the store is unreachable. `viewer` makes the calls that belong to this request alone.
    */
-  async view(token: string, after: number): Promise<ClusterView> {
+  async view(token: string, after: number, viewer = this.#client): Promise<ClusterView> {
     // A serializable read needs only one member, so the page works while there is no leader.
     const [{ header, members }] = await Promise.all([
-      this.#client.cluster.memberList({ token, serializable: true }),
+      viewer.cluster.memberList({ token, serializable: true }),
       // This call authenticates the caller, because the member list does not require a valid token.
-      this.#client.maintenance.status({ token }),
+      viewer.maintenance.status({ token }),
     ]);
     this.#token = token;
     this.#lastViewedMs = systemClock.now();
@@ -116,8 +116,8 @@ export class ClusterMonitor {
    * Returns the metrics history that the members record themselves. Rejects in the same cases as
    * `view`.
    */
-  async history(token: string, after: number): Promise<ClusterTick[]> {
-    await this.view(token, after);
+  async history(token: string, after: number, viewer = this.#client): Promise<ClusterTick[]> {
+    await this.view(token, after, viewer);
     const pages = [...this.#members].map(async ([id, { client }]) => {
       const url = `${this.#metricsUrl(client.endpoints[0] ?? "")}/history`;
       return [id, await this.#fetchText(url, 2 * pollTimeoutMs).catch(() => "")] as const;

@@ -21,12 +21,14 @@ const leaseBody = z.strictObject({
 export async function clusterRoutes(server: FastifyInstance, context: RouteContext): Promise<void> {
   server.get("/api/cluster", async (request): Promise<ClusterView> => {
     const { after } = parseInput(clusterQuery, request.query);
-    return context.monitor.view(await context.tokenOf(request), after);
+    const client = await context.clientOf(request);
+    return context.monitor.view(await context.tokenOf(request), after, client);
   });
 
   server.get("/api/cluster/history", async (request): Promise<ClusterHistoryView> => {
     const { after } = parseInput(clusterQuery, request.query);
-    return { ticks: await context.monitor.history(await context.tokenOf(request), after) };
+    const client = await context.clientOf(request);
+    return { ticks: await context.monitor.history(await context.tokenOf(request), after, client) };
   });
 
   server.get("/api/leases", async (request): Promise<LeasesView> => {

@@ -1,7 +1,7 @@
 // The dashboard as a Fastify plugin, which serves the page at / and its API under /api/. Every
 // request runs with the signed-in user's permissions. The only state is the page's files, a few
-// minutes of member metrics and the names of the workers' secrets. The plugin also sets security
-// headers on each response and rejects cross-site changes.
+// minutes of member metrics, and the names of users and of the workers' secrets. The plugin also sets
+// security headers on each response and rejects cross-site changes.
 
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
@@ -28,6 +28,8 @@ export interface DashboardOptions {
    * close it.
    */
   readonly client: Client;
+  /** The sessions, if the server shares them with the REST API. */
+  readonly tokens?: RequestTokens;
   /**
    * Host names under which the dashboard may be opened, in addition to IP addresses and the
    * machine's own name.
@@ -61,20 +63,21 @@ export async function dashboardPlugin(
   server: FastifyInstance,
   options: DashboardOptions,
 ): Promise<void> {
-  const { client, log = silentLogger } = options;
-  const tokens = new RequestTokens(client);
+  const { client, tokens = new RequestTokens(client), log = silentLogger } = options;
   const hostGuard = new HostGuard(options);
   const monitor = new ClusterMonitor({ client, fetchText: options.fetchText });
-  const tokenOf = (request: FastifyRequest) => tokens.of(request.headers, request.ip);
+  const tokenOf = (request: FastifyRequest) => tokens.of(request, "dashboard");
   const context: RouteContext = {
-    client,
     tokens,
     downloads: new Downloads(),
     tool: options.tool,
     monitor,
     secrets: new SecretKeys(),
     tokenOf,
-    clientOf: async (request) => client.as(await tokenOf(request)),
+    async clientOf(request) {
+      const { token, party } = await tokens.identify(request, "dashboard");
+      return client.as(token).onBehalfOf(party);
+    },
   };
   server.addHook("onClose", () => monitor.close());
   server.addHook("onRequest", async (request, reply) => {

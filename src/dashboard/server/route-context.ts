@@ -8,13 +8,12 @@ import type { ClusterMonitor } from "./cluster-monitor.ts";
 import type { Downloads } from "./downloads.ts";
 
 export interface RouteContext {
-  readonly client: Client;
   readonly tokens: RequestTokens;
   readonly downloads: Downloads;
   readonly tool: string | undefined;
   readonly monitor: ClusterMonitor;
   readonly secrets: SecretKeys;
   tokenOf(request: FastifyRequest): Promise<string>;
-  /** Returns a client that acts as the request's user. */
+  /** Returns a client that acts as the request's user, and names that user in the audit log. */
   clientOf(request: FastifyRequest): Promise<Client>;
 }

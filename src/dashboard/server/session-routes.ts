@@ -21,19 +21,20 @@ const signInSchema = z.strictObject({
 const nameSchema = z.strictObject({ name: z.string().min(1).max(1024) });
 
 export async function sessionRoutes(server: FastifyInstance, context: RouteContext): Promise<void> {
-  const { client, tokens, tool } = context;
+  const { tokens, tool } = context;
 
   server.get("/api/session", async (request): Promise<SessionView> => {
-    if (await isTokenAccepted("")) return { state: "off", hasScheduler: true, tool };
+    const client = await context.clientOf(request);
+    if (await isTokenAccepted(client, "")) return { state: "off", hasScheduler: true, tool };
     const token = await context.tokenOf(request);
-    const isSignedIn = token !== "" && (await isTokenAccepted(token));
+    const isSignedIn = token !== "" && (await isTokenAccepted(client, token));
     if (isSignedIn) return { state: "signed-in", hasScheduler: true, tool };
     return { state: "signed-out", hasScheduler: true };
   });
 
   server.post("/api/session", { bodyLimit: 8192 }, async (request, reply): Promise<SessionView> => {
     const { name, password } = parseInput(signInSchema, request.body);
-    const token = await tokens.signIn(request.ip, name, password);
+    const token = await tokens.signIn(request, "dashboard", name, password);
     const isSecure = request.protocol === "https";
     reply.header("set-cookie", [
       sessionCookie(token, isSecure),
@@ -54,7 +55,7 @@ export async function sessionRoutes(server: FastifyInstance, context: RouteConte
   });
 
   /** Returns whether the store accepts the token, regardless of the permissions that it grants. */
-  async function isTokenAccepted(token: string): Promise<boolean> {
+  async function isTokenAccepted(client: Client, token: string): Promise<boolean> {
     try {
       // A serializable read also works without a leader, which is when the dashboard is needed
       // most.

@@ -2,6 +2,7 @@
 // client's own.
 
 import { Status } from "../../../base/status.ts";
+import type { Party } from "../../../client/client.ts";
 import {
   Client,
   type Comparison,
@@ -44,6 +45,11 @@ export class ClientStore extends ClientKeySource implements Store {
     super(client);
     this.#client = client;
     this.#electionTtlMs = options.electionTtlMs ?? 10_000;
+  }
+
+  onBehalfOf(party: Party): Store {
+    if (!(this.#client instanceof Client)) return this;
+    return new ClientStore(this.#client.onBehalfOf(party), { electionTtlMs: this.#electionTtlMs });
   }
 
   async readKeys(keys: readonly string[]): Promise<Snapshot> {

@@ -4,7 +4,7 @@
 import type { Logger } from "../../../base/log/logger.ts";
 import { keys } from "../model/keys.ts";
 import type { EventRecord } from "../model/records.ts";
-import { maxCommitSteps, type StoreDependencies, type StoreLease } from "./store.ts";
+import { maxCommitSteps, type Store, type StoreDependencies, type StoreLease } from "./store.ts";
 
 const retentionMs = 86_400_000;
 /** All events within this period share one lease. */
@@ -26,8 +26,12 @@ export class EventWriter {
     this.#dependencies = dependencies;
   }
 
-  async write(events: readonly Omit<EventRecord, "at">[]): Promise<void> {
-    const { clock, store, log } = this.#dependencies;
+  /** A writer that serves several requests is given the `store` of each. */
+  async write(
+    events: readonly Omit<EventRecord, "at">[],
+    store: Store = this.#dependencies.store,
+  ): Promise<void> {
+    const { clock, log } = this.#dependencies;
     if (events.length === 0) return;
     const shown: Omit<EventRecord, "at">[] = events.slice(0, maxEvents);
     const more = events.length - shown.length;
@@ -37,7 +41,7 @@ export class EventWriter {
     }
     const at = Math.floor(clock.wallNow());
     try {
-      const lease = await this.#currentLease();
+      const lease = await this.#currentLease(store);
       for (let from = 0; from < shown.length; from += maxCommitSteps) {
         const changes = shown.slice(from, from + maxCommitSteps).map((event) => ({
           put: keys.event(at, `${this.#name}-${String(this.#count++).padStart(6, "0")}`),
@@ -52,10 +56,10 @@ export class EventWriter {
     }
   }
 
-  async #currentLease(): Promise<StoreLease> {
+  async #currentLease(store: Store): Promise<StoreLease> {
     const now = this.#dependencies.clock.now();
     if (this.#lease === undefined || now - this.#lease.sinceMs > sameLeaseMs) {
-      const lease = await this.#dependencies.store.grantLease(retentionMs);
+      const lease = await store.grantLease(retentionMs);
       lease.release(); // The lease is never renewed, so the events expire after its TTL.
       this.#lease = { lease, sinceMs: now };
     }

@@ -4,6 +4,7 @@
 import type { Duplex } from "node:stream";
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status } from "../../../base/status.ts";
+import type { Party } from "../../../client/client.ts";
 import { PortalError } from "../../../client/index.ts";
 import type { Entry, KeySource, Snapshot } from "../../../client/watch/key-source.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -132,6 +133,8 @@ export interface Store extends KeySource, DelegatedOperations {
   readShortage?(): Promise<"disk" | "quota" | undefined>;
   /** Describes the only voter. Returns undefined if there are several, or the store hides them. */
   readSoleMember?(): Promise<SoleMember | undefined>;
+  /** Returns a store with the same permissions, whose calls name `party` in the audit log. */
+  onBehalfOf?(party: Party): Store;
   /** Waits until elected. Rejects when `signal` aborts. */
   campaign(name: string, value: string, signal: AbortSignal): Promise<Leadership>;
 }

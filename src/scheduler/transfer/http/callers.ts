@@ -1,5 +1,5 @@
 // Resolves the caller of an HTTP request. A caller has a store that enforces the user's
-// permissions, and a name for the history.
+// permissions and names the caller in the audit log, and a name for the history.
 
 import { randomUUID } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
@@ -11,11 +11,14 @@ import type { Author } from "../../shared/changes/worker-changes.ts";
 import { ClientStore } from "../../shared/store/client-store.ts";
 import { EventWriter } from "../../shared/store/event-writer.ts";
 import type { Store } from "../../shared/store/store.ts";
+import { partyOf } from "./party.ts";
 import { nameInCookie, RequestTokens } from "./session.ts";
 
 export interface Caller extends Author {
   /** The caller's auth token for the store. Empty for an anonymous request. */
   readonly token: string;
+  /** Has the permissions of `store` but names no caller, for work that several requests share. */
+  readonly sharedStore: Store;
 }
 
 export interface CallersOptions {
@@ -23,6 +26,7 @@ export interface CallersOptions {
   readonly store: Store;
   /** Client for acting as authenticated callers. Without it, all requests are anonymous. */
   readonly client?: Client | undefined;
+  readonly tokens?: RequestTokens;
 }
 
 interface User {
@@ -51,7 +55,7 @@ export class Callers {
   constructor(options: CallersOptions, clock: Clock = systemClock) {
     this.#options = options;
     this.#clock = clock;
-    this.#tokens = options.client && new RequestTokens(options.client);
+    this.#tokens = options.tokens ?? (options.client && new RequestTokens(options.client));
     this.#anonymous = this.#user(options.store);
   }
 
@@ -59,19 +63,25 @@ export class Callers {
    * Returns the request's caller. Rejects with the store's PortalError if the password is wrong.
    */
   async of(request: FastifyRequest): Promise<Caller> {
-    const rawToken = (await this.#tokens?.of(request.headers, request.ip)) ?? "";
+    const { token: rawToken = "", party = partyOf("REST", request.socket) } =
+      (await this.#tokens?.identify(request, "REST")) ?? {};
     // Copy the token before caching it. A substring would retain the whole header, which can be a
     // mebibyte of cookies.
     const token = Buffer.from(rawToken).toString();
     const user = this.#userOf(token);
-    const { store, events, client } = user;
+    const { store: sharedStore, client } = user;
+    const store = sharedStore.onBehalfOf?.(party) ?? sharedStore;
+    const events: Caller["events"] = { write: (written) => user.events.write(written, store) };
     const basicName = nameOf(request.headers.authorization);
     // Only a change records its author.
     if (client && basicName === undefined && request.method !== "GET") {
-      user.name ??= (await confirmedName(client, token, request.headers))?.slice(0, maxNameLength);
+      user.name ??= (await confirmedName(client.onBehalfOf(party), token, request.headers))?.slice(
+        0,
+        maxNameLength,
+      );
     }
     const by = basicName ?? user.name ?? request.ip;
-    return { token, by, store, events, now: () => this.#clock.wallNow() };
+    return { token, by, store, sharedStore, events, now: () => this.#clock.wallNow() };
   }
 
   /** Drops the request's cached token after the store has rejected it. */

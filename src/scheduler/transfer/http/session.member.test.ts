@@ -12,6 +12,7 @@ afterAll(() => portal.close());
 test("resolves a token from a cookie, a Bearer header or Basic credentials, and acts as that user", async () => {
   const { client } = portal;
   const tokens = new RequestTokens(client);
+  const tokenOf = (headers: Record<string, string>) => tokens.of({ headers, socket: {} }, "REST");
   expect(await signIn(client, "root", "secret")).toBe("");
   await client.auth.userAdd("root", { password: "secret" });
   await client.auth.userGrantRole("root", "root");
@@ -20,18 +21,18 @@ test("resolves a token from a cookie, a Bearer header or Basic credentials, and 
 
   const token = await signIn(client, "root", "secret");
   const [cookie] = sessionCookie(token, false).split(";");
-  expect(await tokens.of({ cookie: `other=1; ${cookie}` })).toBe(token);
-  expect(await tokens.of({ authorization: `Bearer ${token}` })).toBe(token);
-  expect(await tokens.of({ cookie: 'portal-session=a"b' })).toBe("");
+  expect(await tokenOf({ cookie: `other=1; ${cookie}` })).toBe(token);
+  expect(await tokenOf({ authorization: `Bearer ${token}` })).toBe(token);
+  expect(await tokenOf({ cookie: 'portal-session=a"b' })).toBe("");
   const basic = (text: string) => ({
     authorization: `Basic ${Buffer.from(text).toString("base64")}`,
   });
-  const ofBasic = await tokens.of(basic("root:secret"));
-  expect(await tokens.of(basic("root:secret"))).toBe(ofBasic);
-  await expect(tokens.of(basic("root:wrong"))).rejects.toMatchObject({ reason: "authFailed" });
+  const ofBasic = await tokenOf(basic("root:secret"));
+  expect(await tokenOf(basic("root:secret"))).toBe(ofBasic);
+  await expect(tokenOf(basic("root:wrong"))).rejects.toMatchObject({ reason: "authFailed" });
   // Simulate that the store has rejected the cached token.
   tokens.forget(basic("root:secret"));
-  expect(await tokens.of(basic("root:secret"))).not.toBe(ofBasic);
+  expect(await tokenOf(basic("root:secret"))).not.toBe(ofBasic);
 
   const root = client.as(ofBasic);
   const watcher = root.watch("a");

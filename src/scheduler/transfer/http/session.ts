@@ -4,7 +4,8 @@
 
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import type { Client } from "../../../client/client.ts";
+import type { Client, Party } from "../../../client/client.ts";
+import { partyOf, type RemoteEnd } from "./party.ts";
 import { SignInQueue } from "./sign-in-queue.ts";
 
 const cookieName = "portal-session";
@@ -17,6 +18,17 @@ const tokenPattern = /^[\x21\x23-\x2b\x2d-\x3a\x3c-\x5b\x5d-\x7e]{1,4096}$/;
  */
 const basicCacheMs = 60_000;
 const maxBasicCacheEntries = 1_000;
+/** Beyond this number of tokens, the name of the least recently used one is forgotten. */
+const maxNames = 10_000;
+const maxNameLength = 200;
+
+/** The part of Transfer that has received a request. */
+type Service = "dashboard" | "REST";
+
+interface Sender {
+  readonly headers: IncomingHttpHeaders;
+  readonly socket: RemoteEnd;
+}
 
 /** The status and body fields of a rejected request. */
 export interface Refusal {
@@ -41,6 +53,8 @@ export class RequestTokens {
   readonly #client: Client;
   readonly #signIns = new SignInQueue();
   readonly #basic = new Map<string, { readonly token: Promise<string>; readonly until: number }>();
+  /** The users that have signed in here, by the hash of their token. */
+  readonly #names = new Map<string, string>();
 
   constructor(client: Client) {
     this.#client = client;
@@ -48,16 +62,30 @@ export class RequestTokens {
 
   /**
    * Returns the request's token for `CallOptions.token` or `client.as`, or "" for an anonymous
-   * request. Rejects with the store's PortalError if Basic credentials are wrong. `sender` is the
-   * client's address.
+   * request. Rejects with the store's PortalError if Basic credentials are wrong.
    */
-  async of(headers: IncomingHttpHeaders, sender = ""): Promise<string> {
+  async of(sender: Sender, service: Service): Promise<string> {
+    const { headers } = sender;
     const [scheme, credentials] = headers.authorization?.split(" ", 2) ?? [];
     if (credentials !== undefined) {
       if (/^bearer$/i.test(scheme ?? "")) return tokenPattern.test(credentials) ? credentials : "";
-      if (/^basic$/i.test(scheme ?? "")) return this.#ofBasic(credentials, sender);
+      if (/^basic$/i.test(scheme ?? "")) return this.#ofBasic(credentials, sender, service);
     }
     return tokenInCookie(headers.cookie);
+  }
+
+  /**
+   * Like `of`, but also names the sender for the audit log. The name includes a user only if this
+   * server has obtained the token with that user's password. A cookie is no evidence, because the
+   * store confirms any name that an administrator claims. The member records the token's user anyway.
+   */
+  async identify(sender: Sender, service: Service): Promise<{ token: string; party: Party }> {
+    const token = await this.of(sender, service);
+    const user = this.#names.get(idOf(token));
+    if (user !== undefined) this.#remember(token, user);
+    // The dashboard's page also calls the REST API.
+    const via = token !== "" && sender.headers.authorization === undefined ? "dashboard" : service;
+    return { token, party: partyOf(user ? `${via} user ${user}` : via, sender.socket) };
   }
 
   /**
@@ -70,17 +98,36 @@ export class RequestTokens {
   }
 
   /** Authenticates a user after the earlier attempts from the same address have finished. */
-  signIn(sender: string, name: string, password: string): Promise<string> {
-    return this.#signIns.run(sender, () => signIn(this.#client, name, password));
+  async signIn(
+    { socket }: Sender,
+    service: Service,
+    name: string,
+    password: string,
+  ): Promise<string> {
+    const party = partyOf(service, socket);
+    const token = await this.#signIns.run(socket.remoteAddress ?? "", () =>
+      signIn(this.#client.onBehalfOf(party), name, password),
+    );
+    // A substring would retain the password of a Basic header, so the name is copied.
+    if (token !== "") this.#remember(token, Buffer.from(name.slice(0, maxNameLength)).toString());
+    return token;
   }
 
-  #ofBasic(credentials: string, sender: string): Promise<string> {
+  #remember(token: string, user: string): void {
+    const id = idOf(token);
+    this.#names.delete(id);
+    this.#names.set(id, user);
+    const [oldest = ""] = this.#names.keys();
+    if (this.#names.size > maxNames) this.#names.delete(oldest);
+  }
+
+  #ofBasic(credentials: string, sender: Sender, service: Service): Promise<string> {
     const id = idOf(credentials);
     const now = Date.now();
     const known = this.#basic.get(id);
     if (known && known.until > now) return known.token;
     const [name = "", ...rest] = Buffer.from(credentials, "base64").toString().split(":");
-    const token = this.signIn(sender, name, rest.join(":"));
+    const token = this.signIn(sender, service, name, rest.join(":"));
     token.catch(() => this.#basic.delete(id));
     if (this.#basic.size >= maxBasicCacheEntries) this.#basic.clear();
     this.#basic.set(id, { token, until: now + basicCacheMs });

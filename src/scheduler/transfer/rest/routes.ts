@@ -10,7 +10,7 @@ import type { Store } from "../../shared/store/store.ts";
 import { Callers } from "../http/callers.ts";
 import { errorReply } from "../http/error-reply.ts";
 import { HostGuard } from "../http/host-guard.ts";
-import { rejectCrossSiteChange } from "../http/session.ts";
+import { type RequestTokens, rejectCrossSiteChange } from "../http/session.ts";
 import { plainSerializer, type ZodTypes, zodValidator } from "../http/zod-schemas.ts";
 import { alertRoutes } from "./alert-routes.ts";
 import { artifactRoute } from "./artifact-route.ts";
@@ -35,6 +35,8 @@ export interface TransferOptions {
    * closing it.
    */
   readonly client?: Client;
+  /** The sessions, if the server shares them with a dashboard. */
+  readonly tokens?: RequestTokens;
   /**
    * Host names to accept in addition to the machine's own. Requests for other names must be
    * authenticated.

@@ -30,7 +30,7 @@ export function watchRoute(server: TransferServer, { callers, feeds }: RouteCont
       },
     },
     async (request, reply) => {
-      const { store, token } = await callers.of(request);
+      const { store, sharedStore, token } = await callers.of(request);
       // Check permissions first, while an error can still be sent as an HTTP status.
       await store.read([prefixes.drains]);
       if (feeds.readers >= maxReaders) {
@@ -50,7 +50,7 @@ export function watchRoute(server: TransferServer, { callers, feeds }: RouteCont
         "x-accel-buffering": "no",
       });
       raw.write("retry: 1000\n\n");
-      const remove = feeds.add(token, store, {
+      const remove = feeds.add(token, sharedStore, {
         send: (text) => {
           if (raw.writableLength > maxUnreadBytes) raw.destroy();
           else raw.write(text);

@@ -9,6 +9,8 @@ import { gunzipSync } from "node:zlib";
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { unreachable } from "../../../base/assert.ts";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
+import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
+import { escapeLine } from "../../../base/text/escape-controls.ts";
 import { PortalError } from "../../../client/index.ts";
 import { repeat } from "../../../io/time/repeat.ts";
 import { queryAgent } from "../../commands/cluster/query-agent.ts";
@@ -31,6 +33,7 @@ import { textOf } from "../../shared/store/record.ts";
 import { readServers } from "../../shared/store/server-records.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";
 import { errorReply } from "../http/error-reply.ts";
+import { partyOf } from "../http/party.ts";
 import { addConsoleRoute } from "./console-route.ts";
 import { TokenScope } from "./token-scope.ts";
 import { commitAs, type TokenCaller } from "./write-rules.ts";
@@ -38,38 +41,30 @@ import { commitAs, type TokenCaller } from "./write-rules.ts";
 const maxCallBytes = 4 * 1024 * 1024;
 /** Further calls of the same token are rejected. Following a log takes one call per instance. */
 const maxCallsPerToken = 128;
+const refusalLimit = { maxLines: 10, periodMs: 60_000 };
+const maxReasonLength = 300;
 
 export async function tokenRoutes(server: FastifyInstance, dependencies: StoreDependencies) {
-  const { store, clock, log } = dependencies;
+  const { clock, log } = dependencies;
   const events = new EventWriter(randomUUID().slice(0, 8), dependencies);
   const inFlight = new Map<FastifyRequest, TokenCaller>();
   const queues = new Map<string | null, SerialQueue>();
-  const verify = ({ headers, routeOptions }: FastifyRequest) =>
-    verifySecret(store, headers.authorization?.replace(/^Bearer /, "") ?? "", {
-      joins: routeOptions.url === joinPath,
-      nowMs: clock.wallNow(),
-    });
-  const errorLine = (error: unknown) => {
-    const { body, isBug } = errorReply(error);
-    if (isBug) log.error("a call with a deploy token failed", { error });
-    if (error instanceof PortalError) {
-      body.message = `Transfer cannot use its store: ${body.message}`;
-      body.hint = "repeat the command, or run `portal cluster health` on the server";
-    }
-    return `${encodeMessage({ error: body })}\n`;
-  };
-  server.setErrorHandler((error, _, reply) =>
-    reply.code(errorReply(error).status).send(errorLine(error)),
+  const verify = tokenVerifier(dependencies);
+  const errorLine = errorReporter(dependencies, inFlight);
+  server.setErrorHandler((error, request, reply) =>
+    reply.code(errorReply(error).status).send(errorLine(error, request)),
   );
   server.addContentTypeParser(callType, { parseAs: "buffer" }, (_, body, done) => done(null, body));
   // This hook runs before the body is read.
   server.addHook("onRequest", async (request, reply) => {
-    const { id, app } = await verify(request);
+    const { id, app, joins } = await verify(request);
     const by = `token ${id}`;
     if ([...inFlight.values()].filter((other) => other.by === by).length >= maxCallsPerToken)
       throw new ControlError("too-many", `The token has ${maxCallsPerToken} calls in flight`);
     const workerWrites = queues.get(app) ?? new SerialQueue();
     queues.set(app, workerWrites);
+    const party = partyOf(`${joins ? "join" : "deploy"} ${by}`, request.socket);
+    const store = dependencies.store.onBehalfOf?.(party) ?? dependencies.store;
     inFlight.set(request, { store, scope: new TokenScope(app), by, workerWrites });
     finished(reply.raw, () => inFlight.delete(request));
   });
@@ -91,18 +86,66 @@ export async function tokenRoutes(server: FastifyInstance, dependencies: StoreDe
         if (!raw.write(`${encodeMessage({ result })}\n`)) await once(raw, "drain", { signal });
       }
     } catch (error) {
-      if (!signal.aborted) raw.write(errorLine(error));
+      if (!signal.aborted) raw.write(errorLine(error, request));
     }
     heartbeat.cancel();
-    raw.end(signal.reason instanceof ControlError ? errorLine(signal.reason) : "");
+    raw.end(signal.reason instanceof ControlError ? errorLine(signal.reason, request) : "");
   });
   server.post(joinPath, async (request) => {
+    const caller = inFlight.get(request);
+    if (!caller) return;
+    const { store, by } = caller;
     const [entry] = (await store.readKeys([serverKeys.credentials])).entries;
-    log.info(`${request.ip} has used the join ${inFlight.get(request)?.by}`);
+    log.info(`${request.ip} has used the join ${by}`);
     const result = { credentials: entry && textOf(entry), servers: await readServers(store) };
     return `${encodeMessage({ result })}\n`;
   });
   addConsoleRoute(server, { clock, verify, callerOf: (request) => inFlight.get(request) });
+}
+
+/** Returns a function that resolves to a request's token, or rejects with a ControlError. */
+function tokenVerifier({ store, clock }: StoreDependencies) {
+  return ({ headers, routeOptions }: FastifyRequest) =>
+    verifySecret(store, headers.authorization?.replace(/^Bearer /, "") ?? "", {
+      joins: routeOptions.url === joinPath,
+      nowMs: clock.wallNow(),
+    });
+}
+
+/**
+ * Returns a function that turns a request's error into a line of its response. It logs refusals,
+ * which never reach the store and its audit log. Each kind has its own limit, so that a port scanner
+ * cannot hide a valid token that exceeds its scope.
+ */
+function errorReporter(
+  { clock, log }: StoreDependencies,
+  inFlight: ReadonlyMap<FastifyRequest, TokenCaller>,
+) {
+  const refusals = new Map(
+    ["unauthenticated", "forbidden"].map((code) => [
+      code,
+      new RateLimitedLogger(refusalLimit, clock),
+    ]),
+  );
+  return (error: unknown, request: FastifyRequest): string => {
+    const { body, isBug } = errorReply(error);
+    if (isBug) log.error("a call with a deploy token failed", { error });
+    if (error instanceof PortalError) {
+      body.message = `Transfer cannot use its store: ${body.message}`;
+      body.hint = "repeat the command, or run `portal cluster health` on the server";
+    } else {
+      refusals.get(body.code)?.log((suppressed) => {
+        const { name, address } = partyOf(inFlight.get(request)?.by ?? "a token", request.socket);
+        const reason = escapeLine(body.message.slice(0, maxReasonLength));
+        log.warn(`refused a call with ${name}`, {
+          address,
+          reason,
+          ...(suppressed > 0 && { suppressed }),
+        });
+      });
+    }
+    return `${encodeMessage({ error: body })}\n`;
+  };
 }
 
 async function* serve(
@@ -151,7 +194,7 @@ async function* serve(
     case "event": {
       const { worker, slot, message } = call;
       if (!scope.hasWorker(worker)) throw scope.refusal(`write events of ${worker}`);
-      return yield await events.write([{ kind: "change", worker, slot, message }]);
+      return yield await events.write([{ kind: "change", worker, slot, message }], store);
     }
     case "queryAgent": {
       const { request, timeoutMs } = call;
