@@ -25,7 +25,7 @@ export function rangeOf({ lines, all, since }: LogQuery, now: number) {
  * Converts an age such as "10m" or "2d", or a time in ISO 8601, to milliseconds since the Unix
  * epoch. A time without a zone is local. Throws a ControlError for any other text.
  */
-function parseSince(text: string, now: number): number {
+export function parseSince(text: string, now: number): number {
   const inHours = text.replace(/^(\d{1,6})d/, (_, days) => `${days * 24}h`);
   const ageMs = /^\d/.test(text) ? parseDuration(inHours) : undefined;
   const time = ageMs === undefined ? parseTime(text) : now - ageMs;

@@ -1,0 +1,44 @@
+// Tracks which members and periods the records cover, and warns where records are missing.
+
+import { OperationError } from "../../base/operation-error.ts";
+import type { AuditRecord } from "../../wire/audit-record.ts";
+import type { Warn } from "./read-records.ts";
+
+const maxMembers = 10_000;
+
+export class Coverage {
+  readonly #members = new Map<string, { from: string; to: string; last: AuditRecord }>();
+  readonly #warn: Warn;
+
+  constructor(warn: Warn) {
+    this.#warn = warn;
+  }
+
+  /** Describes each member's period. */
+  get periods(): string[] {
+    return [...this.#members].map(([name, { from, to }]) => `${name} from ${from} to ${to}`);
+  }
+
+  add(record: AuditRecord): void {
+    const { member, time, operation } = record;
+    if (operation === "AuditGap")
+      this.#warn(
+        `${member} lost ${record.lostRecords} of its records between ${record.since} and ${time}`,
+      );
+    const known = this.#members.get(member);
+    if (!known) {
+      if (this.#members.size === maxMembers)
+        throw new OperationError(`the files name over ${maxMembers} members`, "pass fewer files");
+      this.#members.set(member, { from: time, to: time, last: record });
+      return;
+    }
+    if (operation === "AuditStart" && known.last.operation !== "AuditStop") {
+      this.#warn(
+        `${member} crashed or was killed, so records may be missing between ${known.last.time} and ${time}`,
+      );
+    }
+    if (time > known.to) known.to = time;
+    else if (time < known.from) known.from = time;
+    known.last = record;
+  }
+}
