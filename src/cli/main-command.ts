@@ -53,6 +53,7 @@ const commands: Readonly<Record<string, () => Promise<AddCommand>>> = {
   healthcheck: async () =>
     (await import("./commands/cluster/healthcheck-command.ts")).healthcheckCommand,
   cluster: async () => (await import("./commands/cluster/cluster-command.ts")).clusterCommand,
+  audit: async () => (await import("./commands/cluster/audit-command.ts")).auditCommand,
   member: async () => (await import("./commands/cluster/member-command.ts")).memberCommand,
   "move-leader": async () =>
     (await import("./commands/cluster/move-leader-command.ts")).moveLeaderCommand,

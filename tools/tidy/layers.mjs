@@ -76,6 +76,7 @@ export const layers = {
   ],
   "operations/setup": ["operations/statefulset", "client", "scheduler", "store/config", "io"],
   "operations/server-backup": ["operations/setup", "operations/backup", "scheduler", "io"],
+  "operations/audit": [],
   "operations/check": ["client", "io"],
   "operations/mirror": ["client", "io"],
   "operations/statefulset": [
@@ -239,6 +240,7 @@ export const nodeModuleOwners = [
       "store/config",
       "launch",
       "operations/backup",
+      "operations/audit",
       "operations/server-backup",
       "operations/statefulset",
       "operations/key-files",
