@@ -1,6 +1,9 @@
 // Runs the gRPC proxy between real clients and a real member, and checks its caching, watch
 // coalescing and forwarding.
 
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { silentLogger } from "../src/base/log/logger.ts";
 import { Client } from "../src/client/client.ts";
@@ -20,8 +23,8 @@ afterEach(async () => {
   for (const close of cleanups.splice(0).reverse()) await close();
 });
 
-async function start(options: Partial<GrpcProxyOptions> = {}) {
-  const portal = await Portal.start({ memory: true });
+async function start(options: Partial<GrpcProxyOptions> = {}, flags = {}) {
+  const portal = await Portal.start({ memory: true, flags });
   cleanups.push(() => portal.close());
   const cacheClock = new ManualClock();
   const proxy = new GrpcProxy(
@@ -74,6 +77,17 @@ test("caches serializable reads until it forwards a write to the key", async () 
   expect((await client.get("k"))?.text).toBe("2");
   await client.put("k", "3");
   expect((await client.get("k", { serializable: true }))?.text).toBe("3");
+});
+
+test("relays the party that a call is made for", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "portal-proxy-"));
+  cleanups.push(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, "audit.log");
+  const { clientOf } = await start({}, { "audit-log": file });
+  await clientOf().onBehalfOf({ name: "REST user bob", address: "10.0.0.1:5" }).put("k", "1");
+  await expect
+    .poll(() => readFileSync(file, "utf8"))
+    .toContain('"onBehalfOf":"REST user bob","onBehalfOfAddress":"10.0.0.1:5"');
 });
 
 test("ends shared watches and cached reads when their credentials lose access", async () => {
