@@ -69,6 +69,8 @@ test.for<[string, Fields, boolean]>([
   ["--key=b", del("a", { end: "b" }), false],
   ["--key=b", del("b", { end: "c" }), true],
   ["--key=\uFF5E", del("a", { end: "😀" }), true],
+  ['--key=a"\\b', put('a"\\b'), true],
+  ["--prefix=b", put("bb"), true],
   ["--prefix=b", put("c"), false],
   ["--prefix=b", del("b1", { end: "b2" }), true],
   ["--prefix=b", del("b2", { end: "b1" }), false],
@@ -84,7 +86,8 @@ test.for<[string, Fields, boolean]>([
   ["--since=2026-01-01T01:00+01:00", {}, true],
   ["--since=2026-01-01T00:01Z", {}, false],
 ])("applies filter %#", async ([flag, fields, matches]) => {
-  expect(await audit(["-", flag], logOf(fields))).toMatchObject({
+  const log = logOf({ caller, result: "ok", revision: 2, ...fields });
+  expect(await audit(["-", flag], log)).toMatchObject({
     code: 0,
     seconds: matches ? [0] : [],
   });
@@ -103,6 +106,15 @@ test("follows the lease of a key that the record of its expiry omits", async () 
   });
   expect((await search("--prefix=k")).out).toContain('may have removed keys under "k"');
   expect((await search("--key=older")).err).toContain("omitted from 2 of the other records");
+});
+
+test("finds a record that follows a torn one, wherever that was cut", async () => {
+  const [torn = "", next] = ["other", "k"].map((key) =>
+    line(1, { caller, result: "ok", revision: 2, ...put(key) }),
+  );
+  const lines = [...torn.trim()].map((_, at) => torn.slice(0, at + 1) + next);
+  expect((await audit(["-", "--key=k"], ...lines)).texts).toHaveLength(lines.length);
+  expect((await audit(["-", "--key=x"], ...lines)).err).toContain(`${lines.length} damaged lines`);
 });
 
 test("merges members, and reads each backup once", async () => {

@@ -34,7 +34,7 @@ export async function runAudit(run: CommandRun, paths: string[], flags: AuditQue
       ? JSON.stringify({ ...match.record, inferred: match.inferred })
       : describeMatch(match, query);
   const [coverage, search] = [new Coverage(warn), new AuditSearch(query)];
-  for await (const records of readRecords(logs, warn)) {
+  for await (const records of readRecords(logs, warn, query.key ?? query.prefix)) {
     let lines = "";
     for (const record of records) {
       coverage.add(record);

@@ -16,13 +16,34 @@ export type Warn = (message: string) => void;
 const maxLineBytes = 32 * 1024 * 1024;
 const recordStart = '{"time":"';
 const newline = Buffer.from("\n");
+/**
+ * Matches a complete record of a successful call with one ASCII key, as members write it. Most lines
+ * have this form, and matching is several times faster than parsing. Any other line is parsed.
+ */
+const singleKeyRecord = new RegExp(
+  [
+    /^\{"time":"([^"\\]*)","member":"([^"\\]*)","operation":"(Put|Txn|DeleteRange|Range)",/,
+    /"caller":\{[^{}]*\},"result":"ok","revision":\d+,/,
+    /"keys":\[\{"action":"\w+","key":"([ !#-[\]-~]*)"(?:,"lease":"\w+"|,"deleted":\d+)?\}\]\}$/,
+  ]
+    .map(({ source }) => source)
+    .join(""),
+);
 
-/** Yields all records, oldest first. The records of one log keep their order. */
+/**
+ * Yields all records, oldest first. The records of one log keep their order. A record whose only key
+ * does not start with `keyPrefix` may be reduced to its time, member and operation.
+ */
 export async function* readRecords(
   logs: readonly Log[],
   warn: Warn,
+  keyPrefix = "",
 ): AsyncGenerator<AuditRecord[]> {
-  const all = logs.map((log) => ({ rest: readLog(log, warn), batch: [] as AuditRecord[], at: 0 }));
+  const all = logs.map((log) => ({
+    rest: readLog(log, warn, keyPrefix),
+    batch: [] as AuditRecord[],
+    at: 0,
+  }));
   try {
     for (let sources = all; ; ) {
       for (const source of sources.filter(({ batch, at }) => at === batch.length)) {
@@ -50,9 +71,13 @@ function isEarlier(a: AuditRecord, b: AuditRecord): boolean {
 }
 
 /** Yields no empty batch. */
-async function* readLog(log: Log, warn: Warn): AsyncGenerator<AuditRecord[], undefined> {
+async function* readLog(
+  log: Log,
+  warn: Warn,
+  keyPrefix: string,
+): AsyncGenerator<AuditRecord[], undefined> {
   for await (const file of log) {
-    const parser = new RecordParser(file.name);
+    const parser = new RecordParser(file.name, keyPrefix);
     for await (const chunk of contentOf(file, warn)) {
       const records = parser.push(chunk);
       if (records.length > 0) yield records;
@@ -99,6 +124,7 @@ async function peek(chunks: LogFile["chunks"]) {
 
 class RecordParser {
   readonly #name: string;
+  readonly #keyPrefix: string;
   #partial: Buffer[] = [];
   #partialBytes = 0;
   #lines = 0;
@@ -108,8 +134,9 @@ class RecordParser {
   #hasRecords = false;
   #isUtf8 = true;
 
-  constructor(name: string) {
+  constructor(name: string, keyPrefix: string) {
     this.#name = name;
+    this.#keyPrefix = keyPrefix;
   }
 
   /** Returns the records of the lines that `chunk` completes. */
@@ -155,6 +182,9 @@ class RecordParser {
   #parse(line: string): AuditRecord | undefined {
     this.#lines++;
     this.#hasText ||= line !== "";
+    const fields = this.#keyPrefix && singleKeyRecord.exec(line);
+    if (fields && !fields[4]!.startsWith(this.#keyPrefix))
+      return { time: fields[1]!, member: fields[2]!, operation: fields[3]! };
     // A power failure can leave zeros in place of a file's last blocks.
     const mayBeTorn = line[0] === "{" || line[0] === "\0";
     if (!mayBeTorn && !line.includes(recordStart)) return undefined;
