@@ -23,7 +23,7 @@ export interface MethodActivity {
   readonly name: string;
   readonly kind: CallKind;
   readonly isUnary: boolean;
-  readonly callers: Pick<Callers, "nameOf">;
+  readonly callers: Pick<Callers, "isEnabled" | "nameOf">;
   readonly history: LoadHistory;
   readonly audit: CallAudit | undefined;
   readonly key: RequestKeyView;
@@ -33,6 +33,7 @@ export interface MethodActivity {
 
 /** Ranges, and requests of at least this size, are timed exactly and may use the reserved rows. */
 const minCostlyBytes = 16 * 1024;
+const maxMicroseconds = 0x7fff_ffff;
 
 export class CallActivity implements CallTap {
   readonly #method: MethodActivity;
@@ -41,11 +42,13 @@ export class CallActivity implements CallTap {
   readonly #audited: AuditedCall | undefined;
   #origin: CallOrigin;
   #row: LoadRow | undefined = undefined;
-  #startedMs = 0;
+  /** An integer from `microsecondsOf`, or -1 until the request has arrived. */
+  #startedUs = -1;
   #receivedBytes = 0;
   #isWrite = false;
   #isCostly = false;
   #isCounted = false;
+  #isIdentified = false;
 
   /** `source` is the call's connection, or the composite call on whose behalf it is made. */
   constructor(method: MethodActivity, call: Call, source: ConnectionOrigins | CallActivity) {
@@ -60,7 +63,7 @@ export class CallActivity implements CallTap {
 
   /** A member may learn a token's user only while the call waits, so an anonymous call asks again. */
   get origin(): CallOrigin {
-    if (this.#origin.caller.user === undefined) this.#origin = this.#identify();
+    if (!this.#isIdentified) this.#origin = this.#identify();
     return this.#origin;
   }
 
@@ -89,7 +92,7 @@ export class CallActivity implements CallTap {
       const { caller } = this.#origin;
       this.#row = history.at(nowMs).rowOf(caller, source, key.start, key.end, this.#isCostly);
     }
-    this.#startedMs = this.#isCostly ? clock.now() : nowMs;
+    this.#startedUs = microsecondsOf(this.#isCostly ? clock.now() : nowMs);
     if (kind !== "renew") this.#audited?.setRequest(source, start, end);
     if (!isUnary) this.#countRequest(this.#currentRow());
   }
@@ -140,7 +143,11 @@ export class CallActivity implements CallTap {
   #identify(): CallOrigin {
     const source = this.#source;
     if (source instanceof CallActivity) return source.origin;
-    return source.of(this.#call.headers, this.#method.callers.nameOf(this.#call));
+    const { callers } = this.#method;
+    const user = callers.nameOf(this.#call);
+    // A stream can outlast the enabling of authentication.
+    this.#isIdentified = user !== undefined || (this.#method.isUnary && !callers.isEnabled);
+    return source.of(this.#call.headers, user);
   }
 
   /** Returns false for a composite call whose inner calls have already shown what happened. */
@@ -164,8 +171,8 @@ export class CallActivity implements CallTap {
     this.#isCounted = true;
     if (!isUnary) return row;
     this.#countRequest(row);
-    if (this.#startedMs > 0)
-      row.timeUs += 1000 * ((this.#isCostly ? clock.now() : turnClock.now()) - this.#startedMs);
+    const endUs = microsecondsOf(this.#isCostly ? clock.now() : turnClock.now());
+    if (this.#startedUs >= 0) row.timeUs += (endUs - this.#startedUs) & maxMicroseconds;
     return row;
   }
 
@@ -203,4 +210,9 @@ export function activityOf(call: object): CallActivity | undefined {
 /** As in `RequestKeyView`, a single key loses its last byte, so that no prefix is a whole key. */
 function countedKeyOf({ key, rangeEnd }: WatchedRange): Buffer {
   return rangeEnd.length > 0 ? key : key.subarray(0, -1);
+}
+
+/** The result wraps after 35 minutes. Unlike a fraction, it fits into a field without an allocation. */
+function microsecondsOf(ms: number): number {
+  return (ms * 1000) & maxMicroseconds;
 }

@@ -1,12 +1,11 @@
 // Encodes audit records (wire/audit-record.ts) as JSON lines, one after another in one buffer.
 //
 // Building an object and serializing it would cost about as much as the put that it describes. The
-// writer copies bytes instead, and reuses the start of the previous record if that is the same. Every
+// writer copies bytes instead, and encodes each operation and each caller only once. Every
 // text that is not plain ASCII goes through `JSON.stringify`, and controls are escaped for terminals.
 
 import { isUtf8 } from "node:buffer";
 import { unescape as percentDecode } from "node:querystring";
-import { emptyBytes } from "../../../base/bytes.ts";
 import { escapeControls } from "../../../base/text/escape-controls.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { AuditCaller, AuditKey } from "../../../wire/audit-record.ts";
@@ -23,6 +22,8 @@ export const maxKeyBytes = 4096;
 export const maxTextLength = 256;
 /** Anonymous clients can cause such records, so they must stay small. */
 const maxRejectedKeys = 16;
+/** The operation of a refused HTTP request has a path that its client has chosen. */
+const maxHeads = 128;
 const initialBytes = 512 * 1024;
 const [quote, backslash] = [0x22, 0x5c];
 
@@ -45,9 +46,8 @@ export class RecordWriter {
   #keys = 0;
   #maxKeys = 0;
   #omittedKeys = 0;
-  #head: Buffer = emptyBytes;
-  #headMs = 0;
-  #headOperation = "";
+  /** The start of the last record of each operation, and the time in it. */
+  readonly #heads = new Map<string, { readonly bytes: Buffer; timeMs: number }>();
 
   constructor(member: string, dependencies: RecordWriterDependencies) {
     this.#member = jsonOf(member);
@@ -138,12 +138,20 @@ export class RecordWriter {
 
   #headOf(operation: string): Buffer {
     const nowMs = this.#dependencies.clock.wallNow();
-    if (nowMs === this.#headMs && operation === this.#headOperation) return this.#head;
-    const [time, name] = [new Date(nowMs).toISOString(), jsonOf(shortened(operation))];
-    this.#head = Buffer.from(`{"time":"${time}","member":${this.#member},"operation":${name}`);
-    this.#headMs = nowMs;
-    this.#headOperation = operation;
-    return this.#head;
+    let head = this.#heads.get(operation);
+    if (head?.timeMs === nowMs) return head.bytes;
+    const start = `{"time":"${new Date(nowMs).toISOString()}"`;
+    if (head === undefined) {
+      const bytes = Buffer.from(
+        `${start},"member":${this.#member},"operation":${jsonOf(shortened(operation))}`,
+      );
+      head = { bytes, timeMs: nowMs };
+      if (this.#heads.size === maxHeads) this.#heads.clear();
+      if (operation.length <= maxTextLength) this.#heads.set(operation, head);
+    }
+    head.bytes.write(start, "latin1");
+    head.timeMs = nowMs;
+    return head.bytes;
   }
 
   /** Completes the name of a field, which depends on the encoding, and adds its value. */

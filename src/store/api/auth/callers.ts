@@ -109,6 +109,10 @@ export class Callers implements CallerSource {
     this.#auth = dependencies.auth;
   }
 
+  get isEnabled(): boolean {
+    return this.#auth.enabled;
+  }
+
   of(call: Call): AuthInfo | undefined {
     if (!this.#auth.enabled) return undefined;
     const credentials = this.#credentialsOf(call.headers);

@@ -93,7 +93,7 @@ function* sumRows(rows: LoadRow[], mayRead: (prefix: Buffer) => boolean): Steps<
     const prefix = mayRead(row.prefix) ? row.prefix : emptyBytes;
     const sum = prefixes.get(latin1(prefix)) ?? PrefixLoad.fromPartial({ prefix });
     prefixes.set(latin1(prefix), sum);
-    for (const name of counts) sum[name] += Math.round(row[name]);
+    for (const name of counts) sum[name] += row[name];
   }
   return Array.from(sums.values(), ([caller, prefixes]) => ({
     name: caller?.name ?? "",
