@@ -247,6 +247,11 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
     endpoints.splice(0, endpoints.length, ...next);
   }
 
+  /** @internal The token of the latest login, which is valid on every member. */
+  get currentToken(): string | undefined {
+    return this.#connections.caller.currentToken;
+  }
+
   /** @internal Silences the current watches and live copies. Their readers get no error. */
   dropWatches(): void {
     this.#connections.multiplexer.removeAll();

@@ -108,6 +108,10 @@ export class Caller {
     return this.#closing.signal.aborted;
   }
 
+  get currentToken(): string | undefined {
+    return this.#tokens?.current;
+  }
+
   /** Aborts when the client is closed. */
   get closeSignal(): AbortSignal {
     return this.#closing.signal;
