@@ -94,6 +94,50 @@ export interface ScrubResult {
   readonly findings: readonly string[];
 }
 
+export interface LoadOptions extends CallOptions {
+  /** The period before now to report. Defaults to 10,000, and a member keeps 60,000. */
+  readonly windowMs?: number;
+}
+
+const loadRules = clientOptionRules<LoadOptions>("load", { ...callKinds, windowMs: Kind.duration });
+
+export interface MemberLoad {
+  readonly header: ResponseHeader;
+  /** The period that the counts cover. It can exceed the request by 5 s, and is shorter after a start. */
+  readonly windowMs: number;
+  readonly callers: readonly CallerLoad[];
+  /** True if the user lacks the root role, and so gets only its own calls. */
+  readonly onlyOwn: boolean;
+}
+
+export interface CallerLoad {
+  /** The user, or else the common name of the client certificate, or else empty. */
+  readonly name: string;
+  readonly host: string;
+  /** The name that the client library gives itself. It is not verified. */
+  readonly library: string;
+  /** True for the sum of the callers beyond the member's limit, which has no names. */
+  readonly others: boolean;
+  readonly prefixes: readonly PrefixLoad[];
+}
+
+/** The counts of one caller for one prefix. They exclude the counts of longer prefixes. */
+export interface PrefixLoad {
+  /** Up to three levels of a key. The client's namespace is not removed. */
+  readonly prefix: Uint8Array;
+  readonly calls: number;
+  readonly writes: number;
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+  /** The sum of the latencies of unary calls. */
+  readonly timeMs: number;
+  /** The watches that are open now. */
+  readonly watches: number;
+  readonly leaseGrants: number;
+  readonly leaseRenewals: number;
+  readonly refusals: number;
+}
+
 const alarmNames: Readonly<Record<number, AlarmName>> = {
   [AlarmType.NONE]: "none",
   [AlarmType.NOSPACE]: "nospace",
@@ -201,6 +245,21 @@ export class Maintenance {
    */
   scrub(options: CallOptions = {}): Promise<ScrubResult> {
     return this.#caller.write(this.#stubs.scrub, {}, options);
+  }
+
+  /**
+   * Returns the calls that this member has recently received, by caller and key prefix. etcd and
+   * earlier releases answer UNIMPLEMENTED.
+   */
+  async load(options: LoadOptions = {}): Promise<MemberLoad> {
+    const { windowMs = 0 } = loadRules.read(options);
+    const request = { windowMs: Math.min(Math.ceil(windowMs), Number.MAX_SAFE_INTEGER) };
+    const response = await this.#caller.read(this.#stubs.load, request, options, loadRules);
+    const callers = response.callers.map((caller) => ({
+      ...caller,
+      prefixes: caller.prefixes.map(({ timeUs, ...row }) => ({ ...row, timeMs: timeUs / 1_000 })),
+    }));
+    return { ...response, header: headerOf(response), callers };
   }
 
   /**
