@@ -30,6 +30,7 @@ const pageIds = [
   "events",
   "locks",
   "leases",
+  "load",
   "users",
   "roles",
   "maintenance",

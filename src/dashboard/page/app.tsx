@@ -22,6 +22,7 @@ import { focusSearch, isHelpOpen, listenForShortcuts, moveInList } from "./lib/s
 import { useStore } from "./lib/store.ts";
 import { switchTheme } from "./lib/theme.ts";
 import { useResource } from "./lib/use-resource.ts";
+import { LoadPage } from "./load/load-page.tsx";
 import { pageLinks } from "./page-links.ts";
 import { DeploymentsPage } from "./scheduler/deployments-page.tsx";
 import { EventsPage } from "./scheduler/events-page.tsx";
@@ -86,6 +87,8 @@ function Page({ route: { path, query } }: { readonly route: Route }) {
   switch (place) {
     case "cluster":
       return <ClusterPage />;
+    case "load":
+      return <LoadPage />;
     case "keys":
       return <KeysPage query={query} />;
     case "workers":

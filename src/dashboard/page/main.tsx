@@ -10,6 +10,7 @@ import "./styles/pages.css";
 import "./styles/keys.css";
 import "./styles/scheduler.css";
 import "./styles/admin.css";
+import "./styles/load.css";
 import { App } from "./app.tsx";
 
 render(<App />, document.getElementById("app") as HTMLElement);

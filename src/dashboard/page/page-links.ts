@@ -26,6 +26,7 @@ export const pageLinks: readonly PageLink[] = [
   { id: "events", label: "Events", letter: "e", icon: "events", needsScheduler: true },
   { id: "locks", label: "Locks", letter: "o", icon: "locks" },
   { id: "leases", label: "Leases", letter: "l", icon: "leases" },
+  { id: "load", label: "Load", letter: "p", icon: "load" },
   { id: "users", label: "Users", letter: "u", icon: "users" },
   { id: "roles", label: "Roles", letter: "r", icon: "roles" },
   { id: "maintenance", label: "Maintenance", letter: "m", icon: "maintenance" },

@@ -1,7 +1,9 @@
-// Routes for cluster status, leases, locks and elections.
+// Routes for cluster status, load, leases, locks and elections.
 
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
+import { LoadCollector } from "../../operations/load/load-collector.ts";
+import { type LoadReport, loadOrders } from "../../operations/load/load-report.ts";
 import type {
   ChangeReply,
   ClusterHistoryView,
@@ -14,6 +16,8 @@ import { parseInput } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
 
 const clusterQuery = z.strictObject({ after: z.coerce.number().min(0).default(0) });
+const loadQuery = z.strictObject({ sort: z.enum(loadOrders).default("load") });
+const loadOptions = { maxRows: 20, windowMs: 10_000, timeoutMs: 5_000 };
 const leaseBody = z.strictObject({
   id: z.string().regex(/^[0-9a-f]{1,16}$/, "expected a hexadecimal lease id"),
 });
@@ -29,6 +33,17 @@ export async function clusterRoutes(server: FastifyInstance, context: RouteConte
     const { after } = parseInput(clusterQuery, request.query);
     const client = await context.clientOf(request);
     return { ticks: await context.monitor.history(await context.tokenOf(request), after, client) };
+  });
+
+  const collector = new LoadCollector(context.client);
+  server.addHook("onClose", () => collector.close());
+  server.get("/api/load", async (request): Promise<LoadReport> => {
+    const { sort } = parseInput(loadQuery, request.query);
+    const token = await context.tokenOf(request);
+    const report = await collector.collect({ ...loadOptions, order: sort, token });
+    // If no member has reported, none may have checked the token.
+    if (report.members.length === 0) await context.client.maintenance.status({ token });
+    return report;
   });
 
   server.get("/api/leases", async (request): Promise<LeasesView> => {
