@@ -89,7 +89,8 @@ export const layers = {
     "io",
   ],
   "operations/key-files": ["client", "scheduler", "io"],
-  dashboard: ["operations/key-files", "client", "scheduler", "io"],
+  "operations/load": ["operations/key-files", "client", "io"],
+  dashboard: ["operations/key-files", "operations/load", "client", "scheduler", "io"],
   "store/proxy": ["store/api", "client", "store/config", "rpc", "io"],
   cli: "*",
   // The files directly in src/ assemble the whole program.

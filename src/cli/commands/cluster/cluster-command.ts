@@ -26,6 +26,7 @@ import {
 import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
 import type { CertificateSurvey } from "./certificate-survey.ts";
 import { fetchRepairReport } from "./fetch-repair-report.ts";
+import { topCommand } from "./top-command.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -49,6 +50,7 @@ export function clusterCommand(cli: Cli, program: Command): Command {
     examples: ["portal cluster health", "portal cluster health -w json"],
     action: health,
   });
+  topCommand(cli, group);
   return group;
 }
 
