@@ -193,6 +193,11 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
     return new Client({ ...this.#options, auth: { token } }, { ...this.#dependencies, transport });
   }
 
+  /** @internal True if the connection has announced the HTTP/2 setting that only Portal has. */
+  get isOnPortal(): boolean {
+    return this.#connections.caller.transport.keepsOrder?.() === true;
+  }
+
   /**
    * @internal Like `as`, but the returned client shares this client's login, and names `party` in
    * every call for the audit log. It holds no resources once its watches and leases have ended.

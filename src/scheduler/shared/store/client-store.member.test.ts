@@ -44,3 +44,19 @@ test("detects that authentication is enabled, and recognizes the resulting error
     await portal.close();
   }
 });
+
+test("polling for anonymous access causes one refused call, and notices when it returns", async () => {
+  await using portal = await Portal.start({ memory: true, flags: { "bcrypt-cost": "4" } });
+  const { auth } = portal.client;
+  await auth.userAdd("root", { password: "secret" });
+  await auth.userGrantRole("root", "root");
+  await auth.enable();
+  const { endpoints } = portal;
+  await using root = new Client({ endpoints, auth: { name: "root", password: "secret" } });
+  const store = new ClientStore(root);
+  for (let poll = 0; poll < 5; poll++) expect(await store.allowsAnonymous()).toBe(false);
+  const rows = (await root.maintenance.load()).callers.flatMap(({ prefixes }) => prefixes);
+  expect(rows.filter(({ refusals }) => refusals)).toMatchObject([{ refusals: 1 }]);
+  await root.auth.disable();
+  expect(await store.allowsAnonymous()).toBe(true);
+});

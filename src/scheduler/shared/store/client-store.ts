@@ -40,6 +40,7 @@ export interface ClientStoreOptions {
 export class ClientStore extends ClientKeySource implements Store {
   readonly #client: KeyspaceClient;
   readonly #electionTtlMs: number;
+  #wasAnonymousRefused = false;
 
   constructor(client: KeyspaceClient, options: ClientStoreOptions = {}) {
     super(client);
@@ -85,12 +86,19 @@ export class ClientStore extends ClientKeySource implements Store {
   }
 
   async allowsAnonymous(): Promise<boolean> {
+    const client = this.#client;
+    // The planner asks every second, and each refused read would be a record in the audit log. On etcd,
+    // the status is the worse choice, because it goes through the Raft log.
+    const asksStatus = this.#wasAnonymousRefused && client instanceof Client && client.isOnPortal;
     try {
-      await this.#client.get(prefixes.agents, { token: "" });
+      if (asksStatus && (await client.auth.status({ token: "" })).enabled) return false;
+      await client.get(prefixes.agents, { token: "" });
+      this.#wasAnonymousRefused = false;
       return true;
     } catch (error) {
-      if (isAuthError(error)) return false;
-      throw error;
+      if (!isAuthError(error)) throw error;
+      this.#wasAnonymousRefused = true;
+      return false;
     }
   }
 
