@@ -87,7 +87,7 @@ async function proxyOptions(flags: Flags, log: Logger): Promise<GrpcProxyOptions
       [{ flag: "cert", file: flags.cert, pem: upstream?.cert, remedy }],
       { flag: "cacert", file: flags.cacert, pem: upstream?.ca, remedy },
     ),
-    selfTls: tls && selfTls(tls, flags),
+    selfTls: (current) => selfTls(current, flags),
     advertised: flags.advertised,
     resolverPrefix: flags.resolverPrefix,
     resolverTtlSeconds: flags.resolverTtlSeconds,

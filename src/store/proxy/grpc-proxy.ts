@@ -39,8 +39,8 @@ export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions
   /** An additional address that serves only the HTTP endpoints. */
   readonly metrics: (HostPort & { readonly secure: boolean }) | undefined;
   readonly tls: ServerTls | undefined;
-  /** TLS options with which the proxy connects to itself for /proxy/health. */
-  readonly selfTls: ChannelOptions["tls"];
+  /** Returns the TLS options with which the proxy connects to itself for /proxy/health. */
+  readonly selfTls: ((current: ServerTls) => ChannelOptions["tls"]) | undefined;
   /** The certificates in `channel.tls`, which are not reloaded. */
   readonly upstreamCertificates?: readonly CertificateReport[];
   readonly namespace: string;
@@ -61,7 +61,7 @@ export class GrpcProxy {
   readonly #log: Logger;
   readonly #clock: Clock = systemClock;
   readonly #upstream: Upstream;
-  readonly #self: Upstream | undefined;
+  #self: Upstream | undefined;
   readonly #cache: RangeCache;
   readonly #watches: WatchProxy;
   readonly #cluster: ClusterProxy;
@@ -114,7 +114,7 @@ export class GrpcProxy {
     const { listen: address, metrics, upstreamCertificates = [] } = this.#options;
     const endpoints = proxyEndpoints({
       upstream: this.#upstream,
-      self: this.#self,
+      self: () => this.#self,
       registry: this.#registry,
       fetchMetrics: (endpoint) =>
         fetchMetrics(endpoint, this.#options.channel.tls, memberMetricsTimeoutMs),
@@ -147,7 +147,11 @@ export class GrpcProxy {
     const { advertised, selfTls } = this.#options;
     if (advertised === "") return undefined;
     return new Upstream(
-      { endpoints: [advertised], channel: { tls: selfTls }, syncIntervalMs: 0 },
+      {
+        endpoints: [advertised],
+        channel: { tls: this.#tls && selfTls?.(this.#tls) },
+        syncIntervalMs: 0,
+      },
       { clock: this.#clock, log: this.#log.named("proxy/self") },
     );
   }
@@ -191,6 +195,8 @@ export class GrpcProxy {
     const apply = (fresh: ServerTls): void => {
       for (const listener of this.#listeners) listener.setSecureContext(fresh.options);
       this.#tls = fresh;
+      void this.#self?.close();
+      this.#self = this.#openSelf();
     };
     const log = this.#log.named("proxy/certificates");
     this.#certificates = new FileReloader(tls, apply, this.#clock, log);

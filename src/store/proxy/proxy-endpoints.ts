@@ -10,8 +10,8 @@ import type { Upstream } from "./upstream.ts";
 
 export interface ProxyEndpointsDependencies {
   readonly upstream: Upstream;
-  /** A connection to this proxy itself, or undefined if it advertises no address. */
-  readonly self: Upstream | undefined;
+  /** Returns a connection to this proxy itself, or undefined if it advertises no address. */
+  readonly self: () => Upstream | undefined;
   readonly registry: MetricRegistry;
   readonly fetchMetrics: (endpoint: string) => Promise<string>;
 }
@@ -22,13 +22,14 @@ const watchTimeoutMs = 3_000;
 export function proxyEndpoints(
   dependencies: ProxyEndpointsDependencies,
 ): ReadonlyMap<string, Endpoint> {
-  const { upstream, self, registry } = dependencies;
+  const { upstream, registry } = dependencies;
   return new Map<string, Endpoint>([
     ["/health", getOnly(() => health(() => read(upstream)))],
     [
       "/proxy/health",
       getOnly(() =>
         health(async () => {
+          const self = dependencies.self();
           if (self === undefined) throw new Error("no connection to proxy");
           await read(self);
           await watch(self);

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { afterAll, expect, onTestFinished, test } from "vitest";
+import { freePorts } from "../../../../test/support/free-ports.mjs";
 import { createLogger } from "../../../base/log/logger.ts";
 import type { FlagName } from "../../../store/config/flags/flag-table.ts";
 import { buildServerConfig } from "../../../store/config/server-config.ts";
@@ -153,4 +154,37 @@ test("the gRPC proxy logs the certificates of both sides", async () => {
     onSignal,
   });
   expect(String(log.read())).toMatch(/replace the file.*front\.pem.*restart the proxy.*back\.pem/s);
+});
+
+test("the gRPC proxy checks its own health with its renewed certificate", async () => {
+  const { url } = await start(await issue("m5.pem", 300));
+  const [file, address] = [await issue("renewed.pem", -1), `127.0.0.1:${await freePorts(1)}`];
+  const addresses = [
+    `--endpoints=${url}`,
+    `--listen-addr=${address}`,
+    `--advertise-client-url=${address}`,
+  ];
+  const files = [
+    `--cert-file=${file}`,
+    `--key-file=${file}`,
+    `--trusted-ca-file=${caFile}`,
+    `--cacert=${caFile}`,
+  ];
+  const log = new PassThrough();
+  const running = runGrpcProxy(["start", ...addresses, ...files], {
+    stdout: log,
+    stderr: log,
+    environment: {},
+    tool: "portal",
+    uptimeMs: () => 0,
+    onSignal: (name, stop) => {
+      if (name === "SIGTERM")
+        onTestFinished(async () => void (await Promise.all([stop(), running])));
+    },
+  });
+  await expect.poll(() => String(log.read())).toContain("started gRPC proxy");
+  await issue("renewed.pem", 300);
+  const tls = { ca: authority.cert, ...(await authority.issue("probe")) };
+  const health = () => fetchMetrics(`https://${address}`, tls, 60_000, "/proxy/health");
+  await expect.poll(health, { timeout: 20_000 }).toContain('"true"');
 });
