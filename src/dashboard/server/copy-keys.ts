@@ -16,9 +16,9 @@ import { keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import type { KeySpan } from "../../operations/key-files/stored-code.ts";
+import { scanKeys } from "../../operations/key-listing/scan-keys.ts";
 import type { CopyPreview, CopyReply, CopyRequest } from "../api.ts";
 import { invalidRequest, RequestError, toRequestError } from "./request-error.ts";
-import { scanKeys } from "./scan-keys.ts";
 
 const maxKeys = 100_000;
 /** Maximum total size of the old and new names, which are all held in memory. */

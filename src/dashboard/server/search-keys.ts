@@ -8,8 +8,8 @@ import type { Client, KeyValue } from "../../client/index.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import { countKeys, spansOf } from "../../operations/key-files/stored-code.ts";
+import { scanKeys } from "../../operations/key-listing/scan-keys.ts";
 import type { Excerpt, SearchMatch, SearchScope, SearchView } from "../api.ts";
-import { scanKeys } from "./scan-keys.ts";
 import { shownValue } from "./values.ts";
 
 /** A request ends at the first of these limits, or when it has found enough matches. */

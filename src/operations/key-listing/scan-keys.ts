@@ -3,11 +3,13 @@
 // scan therefore uses RangeStream, whose chunks the server limits by size. etcd before 3.7 lacks
 // that method, and is read in pages that start small.
 
-import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
+import type { Client } from "../../client/client.ts";
+import { hasReason } from "../../client/errors.ts";
 import { keyAfter } from "../../client/kv/key-range.ts";
-import type { KeySpan } from "../../operations/key-files/stored-code.ts";
+import type { KeyValue } from "../../client/kv/key-value.ts";
+import type { KeySpan } from "../key-files/stored-code.ts";
 
-const timeoutMs = 30_000;
+const streamTimeoutMs = 30_000;
 const targetPageBytes = 1024 * 1024;
 const minPageKeys = 8;
 const maxPageKeys = 1_000;
@@ -16,13 +18,15 @@ export interface ScanKeysOptions {
   readonly keysOnly?: boolean;
   readonly revision?: number;
   readonly signal?: AbortSignal;
+  /** The time limit of the whole stream. Pages have the client's time limit. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** Yields the keys of `span` in chunks. Leaving the loop cancels the read. */
 export async function* scanKeys(
   client: Client,
   span: KeySpan,
-  options: ScanKeysOptions,
+  { timeoutMs = streamTimeoutMs, ...options }: ScanKeysOptions,
 ): AsyncGenerator<readonly KeyValue[], void> {
   try {
     for await (const { kvs } of client.kv.stream(span, { ...options, timeoutMs })) yield kvs;

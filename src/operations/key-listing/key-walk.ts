@@ -1,0 +1,145 @@
+// Walks a range of keys in order, and lets the caller skip ahead. The cursor only moves forward, so
+// no key is returned twice, however often the walk has to start a new scan.
+//
+// The walk reads one revision. If that revision is compacted, it continues at the current one.
+// Starting over might never finish on a store that compacts often, and cannot take back output.
+
+import { latin1, latin1Bytes } from "../../base/bytes.ts";
+import { Status } from "../../base/status.ts";
+import type { Client } from "../../client/client.ts";
+import { hasReason, isCompacted, PortalError } from "../../client/errors.ts";
+import { isOpenEnded, keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
+import type { KeyValue } from "../../client/kv/key-value.ts";
+import { scanKeys } from "./scan-keys.ts";
+
+export interface KeyWalkOptions {
+  readonly prefix: Uint8Array;
+  /** The first key to read. Defaults to the prefix. */
+  readonly from?: Uint8Array;
+  /** Defaults to the current revision. */
+  readonly revision?: number;
+  /** The time limit of each request. A scan that reaches it is resumed if it has made progress. */
+  readonly timeoutMs?: number;
+  /** The client's user. With it, a walk that is denied covers the keys that this user may read. */
+  readonly user?: string | undefined;
+}
+
+/** The bounds are latin1 strings, which compare like their bytes. */
+interface Span {
+  readonly from: string;
+  readonly to: string;
+}
+
+const firstKey = "\0";
+const afterAllKeys = "\u0100";
+/** The walk gives up after this many consecutive scans that failed without returning a key. */
+const maxFailures = 3;
+
+export class KeyWalk {
+  readonly prefix: Uint8Array;
+  /** The revision that is being read, or 0 before the first read. */
+  revision: number;
+  /** False if a compaction made the walk continue at a later revision. */
+  isConsistent = true;
+  /** True if the user may read only parts of the prefix. */
+  isRestricted = false;
+  readonly #options: KeyWalkOptions;
+  readonly #client: Client;
+  #cursor: string;
+
+  constructor(options: KeyWalkOptions, client: Client) {
+    this.#options = options;
+    this.#client = client;
+    this.prefix = options.prefix;
+    this.revision = options.revision ?? 0;
+    this.#cursor = latin1(options.from ?? options.prefix) || firstKey;
+  }
+
+  /** Yields the keys in chunks that are not empty. A walk can be read once. */
+  async *chunks(keysOnly: boolean): AsyncGenerator<readonly KeyValue[], void> {
+    const whole = { from: this.#cursor, to: boundOf(prefixEnd(this.prefix)) };
+    try {
+      yield* this.#read(whole, keysOnly);
+    } catch (error) {
+      const { user } = this.#options;
+      if (!user || !hasReason(error, "permissionDenied")) throw error;
+      const spans = await readableSpans(this.#client, user, whole);
+      if (spans.length === 0) throw error;
+      this.isRestricted = true;
+      for (const span of spans) yield* this.#read(span, keysOnly);
+    }
+  }
+
+  /** Skips the remaining keys under `prefix`, which must be a prefix of the last key returned. */
+  skip(prefix: Uint8Array): void {
+    this.#cursor = boundOf(prefixEnd(prefix));
+  }
+
+  async *#read(span: Span, keysOnly: boolean): AsyncGenerator<readonly KeyValue[], void> {
+    const { timeoutMs } = this.#options;
+    const to = latin1Bytes(span.to === afterAllKeys ? "\0" : span.to);
+    if (this.#cursor < span.from) this.#cursor = span.from;
+    let failures = 0;
+    while (this.#cursor < span.to) {
+      const from = latin1Bytes(this.#cursor);
+      if (this.revision === 0 || failures > 0) {
+        // Unlike a stream, this call waits for a member that works, and logs in again if necessary.
+        const { revision } = await this.#client.kv.count(from);
+        this.revision ||= revision;
+      }
+      const options = { keysOnly, revision: this.revision, timeoutMs };
+      try {
+        let hasSkipped = false;
+        for await (const kvs of scanKeys(this.#client, { from, to }, options)) {
+          const last = kvs.at(-1);
+          if (!last) continue;
+          failures = 0;
+          const next = `${latin1(last.key)}\0`;
+          this.#cursor = next;
+          yield kvs;
+          hasSkipped = this.#cursor !== next;
+          if (hasSkipped) break;
+        }
+        if (!hasSkipped) return;
+      } catch (error) {
+        if (!isResumable(error) || ++failures > maxFailures) throw error;
+        if (isCompacted(error)) [this.revision, this.isConsistent] = [0, false];
+      }
+    }
+  }
+}
+
+const resumableCodes: ReadonlySet<number> = new Set([
+  Status.UNAVAILABLE,
+  Status.DEADLINE_EXCEEDED,
+  Status.UNAUTHENTICATED,
+  // etcd sizes a chunk by the previous one, so large values after small ones can exceed the message
+  // limit. A new scan starts with a small chunk.
+  Status.RESOURCE_EXHAUSTED,
+]);
+
+function isResumable(error: unknown): boolean {
+  if (isCompacted(error) || hasReason(error, "authOldRevision")) return true;
+  return error instanceof PortalError && resumableCodes.has(error.code);
+}
+
+/**
+ * Returns the parts of `whole` that the user may read, ordered by their starts. They can overlap.
+ * The store lets every user read their own account and roles.
+ */
+async function readableSpans({ auth }: Client, user: string, whole: Span): Promise<Span[]> {
+  const spans: Span[] = [];
+  for (const role of (await auth.userGet(user)).roles) {
+    for (const { type, key, rangeEnd } of (await auth.roleGet(role)).permissions) {
+      const [start, end] = [latin1(key), boundOf(rangeEnd.length > 0 ? rangeEnd : keyAfter(key))];
+      const from = start > whole.from ? start : whole.from;
+      const to = end < whole.to ? end : whole.to;
+      if (type !== "write" && from < to) spans.push({ from, to });
+    }
+  }
+  return spans.sort((a, b) => (a.from < b.from ? -1 : 1));
+}
+
+function boundOf(rangeEnd: Uint8Array): string {
+  return isOpenEnded(rangeEnd) ? afterAllKeys : latin1(rangeEnd);
+}
