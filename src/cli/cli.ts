@@ -93,7 +93,6 @@ const commandSuggestions: ReadonlyMap<string, string> = new Map([
   ["set", "put"],
   ["rm", "del"],
   ["delete", "del"],
-  ["ls", "get --prefix '' --keys-only"],
   ["keys", "get --prefix '' --keys-only"],
 ]);
 

@@ -1,0 +1,44 @@
+// Defines `portal ls` and `portal du`.
+
+import { type Command, Option } from "commander";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
+import { integerOption } from "../../text/parse-number.ts";
+
+const aboutPrefix =
+  "The prefix is literal, so end it with the separator to look inside a folder. Without a prefix, the top level is shown. In both the prefix and the output, \\xNN is a byte and \\\\ is a backslash.";
+
+export function lsCommand(cli: Cli, program: Command): Command {
+  const command = clientCommand(cli, program, {
+    usage: "ls [prefix]",
+    summary: "List one level of keys",
+    details: `Keys that are the same up to the next separator are shown as one folder. ${aboutPrefix}`,
+    examples: [
+      "portal ls",
+      "portal ls /registry/pods/",
+      "portal ls session: --separator : -w json",
+    ],
+    load: async () => (await import("../../key-listing/ls-run.ts")).runLs,
+  });
+  return addLevelFlags(command);
+}
+
+export function duCommand(cli: Cli, program: Command): Command {
+  const command = clientCommand(cli, program, {
+    usage: "du [prefix]",
+    summary: "Show which keys fill the store",
+    details: `Shows the keys and bytes below each entry of one level, largest first, and compares them with the size of the database. It reads every value under the prefix. ${aboutPrefix}`,
+    examples: ["portal du", "portal du /registry/", "portal du /registry/ --limit 100 -w json"],
+    load: async () => (await import("../../key-listing/du-run.ts")).runDu,
+  });
+  const aboutLimit = "show this many entries, and the sum of the others";
+  return addLevelFlags(command).option("--limit <count>", aboutLimit, integerOption("limit"), 20);
+}
+
+function addLevelFlags(command: Command): Command {
+  return (
+    command
+      .option("--separator <text>", "the text that ends a folder's name", "/")
+      // Users of `get --prefix` type this flag from habit.
+      .addOption(new Option("--prefix").hideHelp())
+  );
+}
