@@ -35,6 +35,7 @@ const extraSections = [
   "floods",
   "front-door",
   "large-cluster",
+  "listing",
   "maintenance",
   "native",
   "node",

@@ -41,6 +41,8 @@ const commands: Readonly<Record<string, () => Promise<AddCommand>>> = {
   logout: async () => (await import("./commands/scheduler/token-command.ts")).logoutCommand,
   services: async () => (await import("./commands/services-command.ts")).servicesCommand,
   get: async () => (await import("./commands/kv/get-command.ts")).getCommand,
+  ls: async () => (await import("./commands/kv/listing-commands.ts")).lsCommand,
+  du: async () => (await import("./commands/kv/listing-commands.ts")).duCommand,
   put: async () => (await import("./commands/kv/put-command.ts")).putCommand,
   del: async () => (await import("./commands/kv/del-command.ts")).delCommand,
   txn: async () => (await import("./commands/kv/txn-command.ts")).txnCommand,

@@ -90,7 +90,15 @@ export const layers = {
   ],
   "operations/key-files": ["client", "scheduler", "io"],
   "operations/load": ["operations/key-files", "client", "io"],
-  dashboard: ["operations/key-files", "operations/load", "client", "scheduler", "io"],
+  "operations/key-listing": ["operations/key-files", "client"],
+  dashboard: [
+    "operations/key-files",
+    "operations/key-listing",
+    "operations/load",
+    "client",
+    "scheduler",
+    "io",
+  ],
   "store/proxy": ["store/api", "client", "store/config", "rpc", "io"],
   cli: "*",
   // The files directly in src/ assemble the whole program.
