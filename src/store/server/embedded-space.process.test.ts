@@ -27,7 +27,7 @@ test("only live data fills it, and the error names the remedy", async () => {
   await write(portal, 60);
   await expect(write(portal, 60, (at) => `live/${at}`)).rejects.toMatchObject({
     reason: "noSpace",
-    message: expect.stringMatching(/live data fills the quota.*delete keys/),
+    message: expect.stringMatching(/live data fills the quota.*delete keys.*portal du/),
   });
   await portal.client.delete({ prefix: "live/" });
   await write(portal, 15, (at) => `other/${at}`);

@@ -226,7 +226,7 @@ function noSpaceCause(replica: MemberReplica, { member }: ServerConfig): string 
   const { fullDisk } = replica;
   if (!member.compactsWhenFull || replica.alarms().length > 0) return fullDisk;
   if (fullDisk) return `${fullDisk}; delete keys, or free space on that disk`;
-  return `live data fills the quota of ${member.quotaBytes} bytes; delete keys, or raise the flag quota-backend-bytes`;
+  return `live data fills the quota of ${member.quotaBytes} bytes; delete keys, or raise the flag quota-backend-bytes; \`portal du\` shows the largest prefixes`;
 }
 
 /**

@@ -238,6 +238,11 @@ export class Housekeeping {
     };
     this.#replica
       .proposeAsync(CommandField.alarm, AlarmRequest.encode(request).finish())
+      .then(() => {
+        const logger = this.#dependencies.logger.named("node/housekeeping");
+        const hint = "`portal du` shows what fills the store";
+        logger.warn("the quota is exceeded; raised the NOSPACE alarm", { hint });
+      })
       .then(done, done);
   }
 
