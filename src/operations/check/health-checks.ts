@@ -227,8 +227,9 @@ function checkSpace({ members, alarms }: ClusterReport): HealthCheck {
       full.length > 1 ? `the disks of ${names} are full` : `the disk of ${names} is full`;
     return { name: "space", verdict: "failed", text };
   }
+  const details = ["`portal du` shows what fills the store"];
   if (alarms.some(({ alarm }) => alarm === "nospace"))
-    return { name: "space", verdict: "failed", text: "a NOSPACE alarm refuses writes" };
+    return { name: "space", verdict: "failed", text: "a NOSPACE alarm refuses writes", details };
   const shares = members.flatMap(({ member, status }) =>
     status && status.dbQuotaBytes > 0
       ? [{ name: member.name, status, share: status.dbSizeBytes / status.dbQuotaBytes }]
@@ -240,7 +241,8 @@ function checkSpace({ members, alarms }: ClusterReport): HealthCheck {
   }
   const { dbSizeBytes, dbQuotaBytes } = fullest.status;
   const text = `${humanBytes(dbSizeBytes)} of ${humanBytes(dbQuotaBytes)} used at ${fullest.name}`;
-  return { name: "space", verdict: fullest.share > quotaWarning ? "warning" : "ok", text };
+  if (fullest.share > quotaWarning) return { name: "space", verdict: "warning", text, details };
+  return { name: "space", verdict: "ok", text };
 }
 
 /**
