@@ -135,7 +135,7 @@ function watchCutoverRequest(run: CommandRun, flags: MigrateFlags): { readonly c
 function hintFor(error: SideError): string | undefined {
   switch (error.cause.reason) {
     case "noSpace":
-      return "raise the destination's --quota-backend-bytes, run `portal alarm disarm`, then resume with --replace";
+      return "raise the destination's --quota-backend-bytes, run `portal alarm disarm`, then resume with --replace; `portal du` shows what fills a store";
     case "requestTooLarge":
       return "raise the destination's --max-request-bytes to match the source";
     case "permissionDenied":

@@ -129,7 +129,7 @@ spec:
           for: 10m
           labels: { severity: critical }
           annotations:
-            summary: A member of {{ $name }} uses more than 80% of its quota. Compact the history or raise the quota.
+            summary: A member of {{ $name }} uses more than 80% of its quota. Compact the history or raise the quota. `portal du` shows what fills it.
         {{- if and .Values.backup.enabled (not .Values.restore.enabled) }}
         {{- $twoRounds := include "portal.seconds" .Values.backup.every | mul 2 }}
         {{- $alertLabels := dict "severity" "warning" "namespace" .Release.Namespace "job" (print $name "-backup") | toJson }}

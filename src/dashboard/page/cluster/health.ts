@@ -14,7 +14,7 @@ export interface Health {
 
 const alarmMessages: Readonly<Record<string, string>> = {
   nospace:
-    "is out of space. If its disk is full, free some space. If it has reached its quota, the cluster rejects writes until you compact the store and disarm the alarm, both on the Maintenance page.",
+    "is out of space. If its disk is full, free some space. If it has reached its quota, the cluster rejects writes until you compact the store and disarm the alarm, both on the Maintenance page. The command “portal du” shows what fills the store.",
   corrupt:
     "has data that differs from the other members. If it does not repair itself, replace it.",
 };

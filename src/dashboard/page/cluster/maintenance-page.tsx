@@ -23,7 +23,7 @@ const clusterUrl = `/api/cluster?after=${Number.MAX_SAFE_INTEGER}`;
 
 const alarmAdvice: Readonly<Record<string, string>> = {
   nospace:
-    "Free some space first, by deleting keys and compacting. On etcd, also defragment. Otherwise the alarm is raised again.",
+    "Free some space first, by deleting keys and compacting. On etcd, also defragment. Otherwise the alarm is raised again. The command “portal du” shows what fills the store.",
   corrupt:
     "Replace the member first. Otherwise the cluster resumes serving requests while this member holds different data.",
 };

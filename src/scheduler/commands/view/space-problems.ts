@@ -10,7 +10,7 @@ const minFreeBytes = 8 * 1024 * 1024;
 const consequence = "so deploys fail and these states may be out of date";
 const shortages = {
   disk: `The store's disk is full, ${consequence}: free space on the member's machine.`,
-  quota: `The store has exceeded its quota, ${consequence}: run \`portal cluster health\` on the server for the remedy.`,
+  quota: `The store has exceeded its quota, ${consequence}: run \`portal du\` on the server for the remedy.`,
 };
 
 export async function readSpaceProblems(

@@ -232,7 +232,7 @@ export async function requireSpace(store: Store, bytes: number): Promise<void> {
     "conflict",
     `Cannot store the artifact: it needs at least ${describeBytes(bytes)}, the store already uses ${usage}, and ${reservedShare * 100}% must stay free`,
     {
-      hint: "run `portal worker prune WORKER` to delete a worker's old code, and then the commands that it prints; or raise --quota-backend-bytes",
+      hint: "run `portal worker prune WORKER` to delete a worker's old code, and then the commands that it prints; or raise --quota-backend-bytes; `portal du` shows what fills the store",
     },
   );
 }

@@ -90,7 +90,7 @@ function meaning({ code, reason }: PortalError): [ControlErrorCode, string] {
     case "noSpace":
       return [
         "unavailable",
-        "the store is full: compact and defragment it, raise its quota, or free up disk space",
+        "the store is full: compact and defragment it, raise its quota, or free up disk space; `portal du` shows what fills it",
       ];
     default:
       break;
