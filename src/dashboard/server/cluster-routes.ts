@@ -2,7 +2,6 @@
 
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
-import { LoadCollector } from "../../operations/load/load-collector.ts";
 import { type LoadReport, loadOrders } from "../../operations/load/load-report.ts";
 import type {
   ChangeReply,
@@ -35,14 +34,12 @@ export async function clusterRoutes(server: FastifyInstance, context: RouteConte
     return { ticks: await context.monitor.history(await context.tokenOf(request), after, client) };
   });
 
-  const collector = new LoadCollector(context.client);
-  server.addHook("onClose", () => collector.close());
   server.get("/api/load", async (request): Promise<LoadReport> => {
     const { sort } = parseInput(loadQuery, request.query);
     const token = await context.tokenOf(request);
-    const report = await collector.collect({ ...loadOptions, order: sort, token });
+    const report = await context.load.collect({ ...loadOptions, order: sort, token });
     // If no member has reported, none may have checked the token.
-    if (report.members.length === 0) await context.client.maintenance.status({ token });
+    if (report.members.length === 0) await (await context.clientOf(request)).maintenance.status();
     return report;
   });
 

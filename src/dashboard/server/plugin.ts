@@ -7,6 +7,7 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/index.ts";
 import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
+import { LoadCollector } from "../../operations/load/load-collector.ts";
 import { HostGuard } from "../../scheduler/transfer/http/host-guard.ts";
 import { RequestTokens, rejectCrossSiteChange } from "../../scheduler/transfer/http/session.ts";
 import { accessRoutes } from "./access-routes.ts";
@@ -72,6 +73,7 @@ export async function dashboardPlugin(
     downloads: new Downloads(),
     tool: options.tool,
     monitor,
+    load: new LoadCollector(client),
     secrets: new SecretKeys(),
     tokenOf,
     async clientOf(request) {
@@ -80,6 +82,7 @@ export async function dashboardPlugin(
     },
   };
   server.addHook("onClose", () => monitor.close());
+  server.addHook("onClose", () => context.load.close());
   server.addHook("onRequest", async (request, reply) => {
     reply.headers(securityHeaders);
     await checkOriginAndHost(request, hostGuard);
