@@ -106,6 +106,11 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: A certificate of {{ $name }} in {{ "{{ $labels.file }}" }} expired at {{ "{{ $value | humanizeTimestamp }}" }}, so new connections fail. Renew its Secret.
+        - alert: PortalAuditGap
+          expr: increase(portal_audit_lost_records_total{{ $members }}[15m]) > 0
+          labels: { severity: warning }
+          annotations:
+            summary: A member of {{ $name }} has lost audit records. Check the disk or the reader of its --audit-log.
         - alert: PortalSlowWal
           expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{{ $members }}[5m])) > 0.1
           for: 10m
