@@ -3,6 +3,7 @@
 import { equalBytes } from "../../base/bytes.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
+import { nodeTls } from "../../io/node-modules.ts";
 import { keyBytes, keyText } from "../../operations/key-files/key-text.ts";
 import { KeyWalk } from "../../operations/key-listing/key-walk.ts";
 import type { CommandRun } from "../context/command-run.ts";
@@ -74,6 +75,8 @@ async function userOf({ globals }: CommandRun, client: Client): Promise<string |
   if (globals.token !== undefined) return userOfToken(globals.token);
   if (globals.user !== undefined || !client.tls?.cert) return globals.user;
   const { X509Certificate } = await import("node:crypto");
+  // In Node 20, `toLegacyObject` leaves node:tls incomplete if it is the first to load that module.
+  nodeTls();
   const { subject } = new X509Certificate(String(client.tls.cert)).toLegacyObject();
   return [subject?.CN].flat().at(-1);
 }
