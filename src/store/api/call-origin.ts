@@ -4,6 +4,7 @@
 import type { HeaderList } from "../../rpc/http2/types.ts";
 import { type AuditCaller, onBehalfOfMetadata } from "../../wire/audit-record.ts";
 import { type Caller, type CallerPeer, callerOf } from "../member/admission/caller.ts";
+import { CallSampler } from "./load/call-sampler.ts";
 
 export interface CallOrigin {
   readonly caller: Caller;
@@ -20,6 +21,7 @@ export interface CallOrigin {
 
 /** Returns the origins of the calls on one connection. */
 export class ConnectionOrigins {
+  readonly sampler = new CallSampler();
   readonly #protocol: CallOrigin["protocol"];
   readonly #peer: CallerPeer;
   readonly #library: string;

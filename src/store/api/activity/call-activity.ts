@@ -1,7 +1,7 @@
 // Follows one call of any protocol, counts it as load and passes it on to the audit log.
 //
-// A unary call is counted when it ends, and a stream with each message. The caller is identified when
-// the call begins, because the call itself may end its login, for example by changing a password.
+// A unary call is counted when it ends, and a stream with each message. Most calls of a busy
+// connection are not counted at all (call-sampler.ts), so a call only notes its key when it begins.
 
 import { emptyBytes } from "../../../base/bytes.ts";
 import type { CallTap } from "../../../base/call-tap.ts";
@@ -15,7 +15,7 @@ import type { CallKind } from "../call-kinds.ts";
 import type { CallOrigin, ConnectionOrigins } from "../call-origin.ts";
 import { resultOf } from "../call-result.ts";
 import type { LoadHistory } from "../load/load-history.ts";
-import type { LoadRow } from "../load/load-interval.ts";
+import { type LoadRow, maxPrefixBytes } from "../load/load-interval.ts";
 import type { RequestKeyView } from "../load/request-key.ts";
 
 /** The properties of a method, and the collaborators that all calls of a member share. */
@@ -31,7 +31,7 @@ export interface MethodActivity {
   readonly turnClock: TurnClock;
 }
 
-/** Ranges, and requests of at least this size, are timed exactly and may use the reserved rows. */
+/** A range, or a call with a message of this size, is never sampled and may use the reserved rows. */
 const minCostlyBytes = 16 * 1024;
 const maxMicroseconds = 0x7fff_ffff;
 
@@ -40,31 +40,36 @@ export class CallActivity implements CallTap {
   readonly #call: Call;
   readonly #source: ConnectionOrigins | CallActivity;
   readonly #audited: AuditedCall | undefined;
-  #origin: CallOrigin;
-  #row: LoadRow | undefined = undefined;
+  #origin: CallOrigin | undefined = undefined;
+  /** The call counts for the levels that end within #key[#keyStart, #keyEnd). */
+  #key = emptyBytes;
+  #keyStart = 0;
+  #keyEnd = 0;
   /** An integer from `microsecondsOf`, or -1 until the request has arrived. */
   #startedUs = -1;
   #receivedBytes = 0;
+  #sentBytes = 0;
   #isWrite = false;
   #isCostly = false;
   #isCounted = false;
-  #isIdentified = false;
 
   /** `source` is the call's connection, or the composite call on whose behalf it is made. */
   constructor(method: MethodActivity, call: Call, source: ConnectionOrigins | CallActivity) {
     this.#method = method;
     this.#call = call;
     this.#source = source;
-    this.#origin = this.#identify();
     const { audit, kind, name } = method;
     this.#audited =
       audit && new AuditedCall(kind, source instanceof CallActivity ? source.#method.name : name);
+    // A login can end before the call does, for example if the call changes its user's password.
+    if (audit || kind === "administration" || kind === "composite") this.#identify();
   }
 
   /** A member may learn a token's user only while the call waits, so an anonymous call asks again. */
   get origin(): CallOrigin {
-    if (!this.#isIdentified) this.#origin = this.#identify();
-    return this.#origin;
+    const known = this.#origin;
+    const isFinal = known && (known.caller.user !== undefined || !this.#method.callers.isEnabled);
+    return isFinal ? known : this.#identify();
   }
 
   get caller(): Caller {
@@ -75,48 +80,51 @@ export class CallActivity implements CallTap {
     return this.caller.id;
   }
 
-  /** The prefix for which the call is counted. */
-  get prefix(): Buffer {
-    return this.#row?.prefix ?? emptyBytes;
+  /** The part of the request's key from which its prefix is taken. */
+  get key(): Buffer {
+    const end = Math.min(this.#keyEnd, this.#keyStart + maxPrefixBytes);
+    return this.#key.subarray(this.#keyStart, Math.max(end, 0));
   }
 
   onRequest(source: Buffer, start: number, end: number): void {
-    const { kind, key, history, isUnary, clock, turnClock } = this.#method;
-    if (kind === "watch" || kind === "composite") return;
-    const nowMs = turnClock.now();
-    this.#receivedBytes = end - start;
+    const { kind, key, isUnary, clock, turnClock } = this.#method;
     if (kind === "range" || kind === "put" || kind === "txn" || kind === "delete") {
       key.read(kind, source, start, end);
+      this.#key = source;
+      this.#keyStart = key.start;
+      this.#keyEnd = key.end;
       this.#isWrite = key.isWrite;
       this.#isCostly = key.isRange || end - start >= minCostlyBytes;
-      const { caller } = this.#origin;
-      this.#row = history.at(nowMs).rowOf(caller, source, key.start, key.end, this.#isCostly);
-    }
-    this.#startedUs = microsecondsOf(this.#isCostly ? clock.now() : nowMs);
+      if (end - start >= minCostlyBytes) this.#releaseRequest();
+    } else if (kind === "watch" || kind === "composite") return;
+    this.#receivedBytes = end - start;
+    // The clock of the turn would give no time to a list that is answered at once.
+    this.#startedUs = microsecondsOf(this.#isCostly ? clock.now() : turnClock.now());
     if (kind !== "renew") this.#audited?.setRequest(source, start, end);
-    if (!isUnary) this.#countRequest(this.#currentRow());
+    if (!isUnary) this.#countRequest(this.#ownRow(), 1);
   }
 
   onReply(source: Uint8Array, start: number, end: number): void {
     if (this.#method.kind === "composite") return;
-    if (!this.#isCounted) this.#countEnd().sentBytes += end - start;
-    if (this.#audited) this.#method.audit?.onReply(this.#audited, this.#origin, source, start, end);
+    this.#sentBytes = end - start;
+    this.#countEnd(false);
+    if (this.#audited) this.#method.audit?.onReply(this.#audited, this.origin, source, start, end);
   }
 
   onSent(bytes: number): void {
-    const { kind } = this.#method;
-    if (this.#isCounted || kind === "watch" || kind === "composite") return;
-    this.#currentRow().sentBytes += bytes;
+    const { kind, isUnary } = this.#method;
+    if (isUnary) this.#sentBytes += bytes;
+    else if (kind !== "watch" && kind !== "composite") this.#ownRow().sentBytes += bytes;
   }
 
   onAnswer(code: StatusCode, message: string): void {
     if (this.#countStatus(code, message) && this.#audited)
-      this.#method.audit?.onAnswer(this.#audited, this.#origin, code, message);
+      this.#method.audit?.onAnswer(this.#audited, this.origin, code, message);
   }
 
   onCancel(code: StatusCode, message: string): void {
     if (this.#countStatus(code, message) && this.#audited)
-      this.#method.audit?.onCancel(this.#audited, this.#origin, code, message);
+      this.#method.audit?.onCancel(this.#audited, this.origin, code, message);
   }
 
   /** Counts a request of a Watch stream. Only a request to create a watch has a `range`. */
@@ -142,21 +150,26 @@ export class CallActivity implements CallTap {
 
   #identify(): CallOrigin {
     const source = this.#source;
-    if (source instanceof CallActivity) return source.origin;
-    const { callers } = this.#method;
-    const user = callers.nameOf(this.#call);
-    // A stream can outlast the enabling of authentication.
-    this.#isIdentified = user !== undefined || (this.#method.isUnary && !callers.isEnabled);
-    return source.of(this.#call.headers, user);
+    this.#origin =
+      source instanceof CallActivity
+        ? source.origin
+        : source.of(this.#call.headers, this.#method.callers.nameOf(this.#call));
+    return this.#origin;
+  }
+
+  /** Copies the key, so that a large write is not held twice until it is applied. */
+  #releaseRequest(): void {
+    this.#key = Buffer.from(this.key);
+    this.#keyStart = 0;
+    this.#keyEnd = this.#key.length;
   }
 
   /** Returns false for a composite call whose inner calls have already shown what happened. */
   #countStatus(code: StatusCode, message: string): boolean {
     const isRefused = code !== Status.OK && resultOf(code, message) === "refused";
     if (this.#method.kind === "composite" && (this.#isCounted || !isRefused)) return false;
-    if (this.#isCounted) return true;
-    const row = this.#countEnd();
-    if (isRefused) this.#countRefusal(row);
+    if (isRefused && !this.#isCounted) this.#countRefusal(this.#ownRow());
+    this.#countEnd(isRefused);
     return true;
   }
 
@@ -165,39 +178,44 @@ export class CallActivity implements CallTap {
     if (this.#source instanceof CallActivity) this.#source.#isCounted = true;
   }
 
-  #countEnd(): LoadRow {
-    const { isUnary, clock, turnClock } = this.#method;
-    const row = this.#currentRow();
+  #countEnd(isRefused: boolean): void {
+    if (this.#isCounted) return;
     this.#isCounted = true;
-    if (!isUnary) return row;
-    this.#countRequest(row);
+    const { isUnary, history, turnClock } = this.#method;
+    if (!isUnary) return;
+    const isCheap = this.#keyEnd > 0 && !this.#isCostly && this.#sentBytes < minCostlyBytes;
+    const source = this.#source;
+    const isSampled = isCheap && !isRefused && !(source instanceof CallActivity);
+    const weight = isSampled ? source.sampler.weightIn(history.at(turnClock.now())) : 1;
+    if (weight > 0) this.#countUnary(weight);
+  }
+
+  #countUnary(weight: number): void {
+    const { clock, turnClock } = this.#method;
     const endUs = microsecondsOf(this.#isCostly ? clock.now() : turnClock.now());
-    if (this.#startedUs >= 0) row.timeUs += (endUs - this.#startedUs) & maxMicroseconds;
-    return row;
+    const row = this.#ownRow();
+    this.#countRequest(row, weight);
+    row.sentBytes += weight * this.#sentBytes;
+    if (this.#startedUs >= 0) row.timeUs += weight * ((endUs - this.#startedUs) & maxMicroseconds);
   }
 
-  #countRequest(row: LoadRow): void {
+  #countRequest(row: LoadRow, weight: number): void {
     const { kind } = this.#method;
-    row.calls++;
-    row.receivedBytes += this.#receivedBytes;
-    if (this.#isWrite) row.writes++;
-    else if (kind === "grant") row.leaseGrants++;
-    else if (kind === "renew") row.leaseRenewals++;
+    row.calls += weight;
+    row.receivedBytes += weight * this.#receivedBytes;
+    if (this.#isWrite) row.writes += weight;
+    else if (kind === "grant") row.leaseGrants += weight;
+    else if (kind === "renew") row.leaseRenewals += weight;
   }
 
-  /** The row changes if its interval has ended, or if the caller has become known. */
-  #currentRow(): LoadRow {
-    const { history, turnClock } = this.#method;
-    history.at(turnClock.now());
-    const { caller } = this;
-    if (!this.#row?.isOpen || this.#row.caller?.user !== caller.user)
-      this.#row = this.#rowOf(this.prefix);
-    return this.#row;
+  #ownRow(): LoadRow {
+    return this.#rowOf(this.#key, this.#keyStart, this.#keyEnd);
   }
 
-  #rowOf(key: Uint8Array): LoadRow {
+  #rowOf(key: Uint8Array, start = 0, end = key.length): LoadRow {
     const { history, turnClock } = this.#method;
-    return history.at(turnClock.now()).rowOf(this.caller, key, 0, key.length, this.#isCostly);
+    const isCostly = this.#isCostly || this.#sentBytes >= minCostlyBytes;
+    return history.at(turnClock.now()).rowOf(this.caller, key, start, end, isCostly);
   }
 }
 

@@ -27,7 +27,7 @@ export interface AuditLogDependencies {
 
 /** A write for each record would add a third to the CPU time of a lone put. */
 export const batchMs = 50;
-const batchBytes = 256 * 1024;
+const batchBytes = 64 * 1024;
 const gapRetryMs = 1000;
 const closeMs = 2000;
 

@@ -113,7 +113,7 @@ async function callAll(protocol: string, hasUsers: boolean, readPrefixes = "") {
     const request = method.requestType.fromPartial({
       ...{ key, value, lease, leader, password: secret, hashedPassword: secret, action: 2 },
       name: !path.startsWith("/v3") ? "ann" : keyReads.test(path) ? name : Buffer.from(`new${at}`),
-      peerURLs: hasUsers ? [`http://ann:${secret}@127.0.0.1:1`] : [],
+      peerURLs: [hasUsers ? "http://127.0.0.1:1" : `ftp://ann:${secret}@127.0.0.1:1`],
       success: [{ request: { $case: "requestPut", value: { key, value } } }],
       requestUnion: { $case: "createRequest", value: { key } },
     });

@@ -24,7 +24,7 @@ export const maxTextLength = 256;
 const maxRejectedKeys = 16;
 /** The operation of a refused HTTP request has a path that its client has chosen. */
 const maxHeads = 128;
-const initialBytes = 512 * 1024;
+const initialBytes = 128 * 1024;
 const [quote, backslash] = [0x22, 0x5c];
 
 const keyStarts = (before: string) => {

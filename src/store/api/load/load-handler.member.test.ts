@@ -112,3 +112,23 @@ test("a slow request's line names its caller and prefix, but not its key", async
   });
   expect(fixture.lines.join()).not.toContain("secret-id");
 });
+
+test("a flood is estimated, while its large calls and other connections are counted exactly", async () => {
+  const fixture = await start();
+  const flood = fixture.caller({}, { userAgent: "flood" });
+  const quiet = fixture.caller({}, { userAgent: "quiet" });
+  await quiet.put("/large/1", { value: Buffer.alloc(20_000) });
+  for (let round = 0; round < 20; round++) {
+    await Promise.all(Array.from({ length: 500 }, (_, at) => flood.get(`/${at % 2}/key`)));
+    await Promise.all([flood.get("/large/1"), flood.get("/list/", "/list0"), quiet.get("/0/key")]);
+  }
+  // The tolerance of 2,000 is more than six standard deviations.
+  const half = { calls: expect.toSatisfy((calls) => Math.abs(calls - 5000) < 2000) };
+  expect(await loadOf(quiet)).toMatchObject({
+    "flood /0/": half,
+    "flood /1/": half,
+    "flood /large/": { calls: 20 },
+    "flood /list/": { calls: 20 },
+    "quiet /0/": { calls: 20 },
+  });
+});

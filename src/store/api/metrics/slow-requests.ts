@@ -120,6 +120,6 @@ function describe(call: ServerCall, tookMs: number, cause: string): SlowCall {
   const activity = activityOf(call);
   const { receivedBytes = 0, sentBytes = 0 } = call instanceof ServerCallBase ? call : {};
   const caller = activity?.caller ?? callerOf(call.peer, undefined);
-  const prefix = asBuffer(firstLevels(activity?.prefix ?? emptyBytes, loggedLevels)).toString();
+  const prefix = asBuffer(firstLevels(activity?.key ?? emptyBytes, loggedLevels)).toString();
   return { caller, prefix, method: call.method.path, tookMs, cause, receivedBytes, sentBytes };
 }
