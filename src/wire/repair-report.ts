@@ -25,6 +25,14 @@ export interface RepairReport {
   readonly repaired: Readonly<Record<string, number>>;
   /** Absent for earlier releases. */
   readonly certificates?: readonly CertificateReport[] | undefined;
+  /** Absent if the member has no audit log, or is opening its data. */
+  readonly audit?: AuditState | undefined;
+}
+
+export interface AuditState {
+  readonly isStalled: boolean;
+  /** The time since records were last lost, if any were. */
+  readonly lostAgoMs?: number | undefined;
 }
 
 export interface DamageReport extends Progress {

@@ -73,3 +73,14 @@ async function run(words: string[], env = {}): Promise<string[]> {
   expect(await runCommandLine(words, io), err()).toBe(0);
   return out().trim().split("\n");
 }
+
+test.runIf(process.platform === "linux")(
+  "cluster health warns of a full audit output",
+  async () => {
+    await using portal = await Portal.start({ memory: true, flags: { "audit-log": "/dev/full" } });
+    const health = () => run(["cluster", "health"], { PORTAL_ENDPOINTS: portal.endpoints.join() });
+    await expect
+      .poll(health, { timeout: 15_000 })
+      .toContainEqual(expect.stringMatching(/^warning +audit +.*full or slow/));
+  },
+);

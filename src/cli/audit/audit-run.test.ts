@@ -69,7 +69,7 @@ test.for<[string, Fields, boolean]>([
   ["--key=b", del("a", { end: "b" }), false],
   ["--key=b", del("b", { end: "c" }), true],
   ["--key=\uFF5E", del("a", { end: "😀" }), true],
-  ['--key=a"\\b', put('a"\\b'), true],
+  ['--key=a"\\\\b', put('a"\\b'), true],
   ["--prefix=b", put("bb"), true],
   ["--prefix=b", put("c"), false],
   ["--prefix=b", del("b1", { end: "b2" }), true],
@@ -179,7 +179,7 @@ test("reports gaps, crashes and the covered period", async () => {
   );
   expect((await audit(["-", "--key=k", "-w=json"], log)).err.split("\n")).toEqual([
     `Warning: m1 lost 12 of its records between ${timeOf(2)} and ${timeOf(3)}`,
-    `Warning: m1 crashed or was killed, so records may be missing between ${timeOf(3)} and ${timeOf(5)}`,
+    `Warning: m1 crashed or could not write its last lines, so records may be missing between ${timeOf(3)} and ${timeOf(5)}`,
     "No record matches.",
     "Each member logs only the calls that it receives. The input covers:",
     `  m1 from ${timeOf(0)} to ${timeOf(5)}`,
@@ -210,4 +210,28 @@ test("explains bad input", async () => {
       err: expect.stringContaining(message),
     });
   }
+});
+
+test("finds the logins of a user", async () => {
+  const anonymous = { caller: { ...caller, name: "" }, request: { name: "ann" } };
+  const log = logOf(
+    { ...anonymous, operation: "Authenticate" },
+    { ...anonymous, operation: "UserAdd" },
+  );
+  expect((await audit(["-", "--caller", "ann"], log)).seconds).toEqual([0]);
+});
+
+test("accepts a key as it was printed", async () => {
+  const binary: Fields = {
+    caller,
+    result: "ok",
+    revision: 1,
+    keys: [{ action: "put", keyBase64: "Yf8=" }],
+  };
+  const log = logOf(binary, put("a\\b"), put('a"\n\u202eé'));
+  const { texts } = await audit(["-"], log);
+  const keys = texts.map((text) => /wrote "(\S*)"/.exec(text)?.[1]);
+  const found = keys.map(async (key) => (await audit(["-", `--key=${key}`], log)).seconds);
+  expect(await Promise.all(found)).toEqual([[0], [1], [2]]);
+  expect((await audit(["-", "--key=a\\b"], log)).err).toContain("invalid escape");
 });

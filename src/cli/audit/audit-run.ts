@@ -1,5 +1,6 @@
 // Runs `portal audit`. Records go to standard output, and all doubts about them to standard error.
 
+import { latin1 } from "../../base/bytes.ts";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { escapeLine } from "../../base/text/escape-controls.ts";
 import {
@@ -13,6 +14,7 @@ import { readRecords } from "../../operations/audit/read-records.ts";
 import { parseSince } from "../../scheduler/commands/monitoring/log-range.ts";
 import { ControlError } from "../../scheduler/shared/model/control-error.ts";
 import type { CommandRun } from "../context/command-run.ts";
+import { parseKeyText } from "../text/parse-key-text.ts";
 import { describeMatch } from "./describe-match.ts";
 
 export async function runAudit(run: CommandRun, paths: string[], flags: AuditQuery): Promise<void> {
@@ -58,7 +60,10 @@ export async function runAudit(run: CommandRun, paths: string[], flags: AuditQue
   for (const period of coverage.periods) cli.note(`  ${escapeLine(period)}`);
 }
 
-function queryOf({ key, prefix, caller, since }: AuditQuery): AuditQuery {
+function queryOf(flags: AuditQuery): AuditQuery {
+  const { caller, since } = flags;
+  const key = flags.key && latin1(parseKeyText("key", flags.key));
+  const prefix = flags.prefix && latin1(parseKeyText("prefix", flags.prefix));
   if (key !== undefined && prefix !== undefined)
     throw new UsageError("--key and --prefix cannot be combined", "pass one of them");
   if (caller === "") throw new UsageError("--caller is empty", "pass a name or an address");

@@ -8,8 +8,8 @@ import {
   hasSucceeded,
   isRange,
 } from "../../operations/audit/audit-search.ts";
+import { displayText, utf8ByteString } from "../../operations/key-files/byte-string.ts";
 import type { AuditCaller, AuditKey } from "../../wire/audit-record.ts";
-import { goQuote } from "../text/go-quote.ts";
 
 const maxShownKeys = 10;
 const pastTense = { put: "wrote", delete: "deleted", read: "read", watch: "watched" };
@@ -51,7 +51,7 @@ function describeKey(entry: AuditKey, isApplied: boolean): string {
 
 function describeInference({ inferred }: AuditMatch, { key, prefix }: AuditQuery): string {
   if (inferred === undefined) return "";
-  const target = key === undefined ? `keys under ${quote(prefix)}` : quote(key);
+  const target = key === undefined ? `keys under ${quoteBytes(prefix)}` : quoteBytes(key);
   return {
     "deleted-with-lease": `deleted ${target} (its last put named this lease)`,
     "maybe-deleted-with-lease": `may have removed ${target} (an earlier put named this lease)`,
@@ -71,7 +71,12 @@ function word(text = ""): string {
 }
 
 function quote(text = "", base64?: string): string {
-  if (base64 !== undefined) return goQuote(Buffer.from(base64, "base64"));
-  // For printable ASCII, JSON has the same escapes and is much faster.
-  return /[^ -~]/.test(text) ? goQuote(text) : JSON.stringify(text);
+  return quoteBytes(
+    base64 === undefined ? utf8ByteString(text) : Buffer.from(base64, "base64").toString("latin1"),
+  );
+}
+
+/** The text between the quotes is a valid argument for --key. */
+function quoteBytes(bytes = ""): string {
+  return `"${displayText(bytes).replaceAll('"', "\\x22")}"`;
 }

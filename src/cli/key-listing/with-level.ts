@@ -4,10 +4,11 @@ import { equalBytes } from "../../base/bytes.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { nodeTls } from "../../io/node-modules.ts";
-import { keyBytes, keyText } from "../../operations/key-files/key-text.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
 import { KeyWalk } from "../../operations/key-listing/key-walk.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { hexBytes } from "../output/view.ts";
+import { parseKeyText } from "../text/parse-key-text.ts";
 
 export interface LevelFlags {
   readonly separator: string;
@@ -29,8 +30,8 @@ export async function withLevel(
   if (args.length > 1) {
     throw new UsageError("expected at most one prefix", "quote a prefix that contains spaces");
   }
-  const prefix = parseBytes("prefix", args[0] ?? "");
-  const separator = parseBytes("separator", flags.separator);
+  const prefix = parseKeyText("prefix", args[0] ?? "");
+  const separator = parseKeyText("separator", flags.separator);
   if (separator.length === 0) {
     throw new UsageError("the separator is empty", "pass one, such as --separator :");
   }
@@ -61,13 +62,6 @@ export function formatKey(run: CommandRun, key: Uint8Array): string {
 export function walkJson(run: CommandRun, walk: KeyWalk) {
   const { prefix, revision, isConsistent, isRestricted } = walk;
   return { prefix: formatKey(run, prefix), revision, isConsistent, isRestricted };
-}
-
-function parseBytes(name: string, text: string): Uint8Array {
-  const bytes = keyBytes(text);
-  if (bytes) return bytes;
-  const hint = "write a backslash as \\\\ and a byte as \\xNN";
-  throw new UsageError(`the ${name} has an invalid escape sequence`, hint);
 }
 
 /** Returns the name of the client's user, which etcd's API has no call for. */

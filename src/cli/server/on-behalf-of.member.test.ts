@@ -124,7 +124,7 @@ test("the deploy port names the token, and logs refusals at a limited rate", asy
 
   const address = expect.stringMatching(/^127\.0\.0\.1:\d+$/);
   await run("worker create blog --no-wait -- node app.js");
-  expect(lines(`refused a call with token ${id}`)[0]).toMatchObject({ address });
+  expect(lines(`refused a call with token ${id} from 127.0.0.1`)[0]).toMatchObject({ address });
   await revokeToken(store, id);
   for (let count = 0; count < 12; count++) await run("worker list");
   const reason = "The deploy token is unknown or was revoked";

@@ -7,7 +7,7 @@ import { hostOf } from "../../base/text/address.ts";
 import type { AuditCaller, AuditKey, AuditRecord } from "../../wire/audit-record.ts";
 
 export interface AuditQuery {
-  /** At most one of `key` and `prefix` may be set. */
+  /** At most one of `key` and `prefix` may be set. Both are latin1 strings of bytes. */
   readonly key?: string | undefined;
   readonly prefix?: string | undefined;
   readonly caller?: string | undefined;
@@ -50,9 +50,8 @@ export class AuditSearch {
 
   constructor(query: AuditQuery) {
     this.#query = query;
-    const wanted = query.key ?? query.prefix;
-    if (wanted === undefined) return;
-    const from = bytesOf(wanted);
+    const from = query.key ?? query.prefix;
+    if (from === undefined) return;
     this.#range = { from, to: from + (query.key === undefined ? afterAllBytes : "\0") };
   }
 
@@ -77,6 +76,7 @@ export class AuditSearch {
   #passesFilters(record: AuditRecord): boolean {
     const { since = "", caller } = this.#query;
     if (record.time < since) return false;
+    if (record.operation === "Authenticate" && record.request?.name === caller) return true;
     return caller === undefined || (record.caller !== undefined && isCaller(record.caller, caller));
   }
 

@@ -34,7 +34,7 @@ export class Coverage {
     }
     if (operation === "AuditStart" && known.last.operation !== "AuditStop") {
       this.#warn(
-        `${member} crashed or was killed, so records may be missing between ${known.last.time} and ${time}`,
+        `${member} crashed or could not write its last lines, so records may be missing between ${known.last.time} and ${time}`,
       );
     }
     if (time > known.to) known.to = time;

@@ -13,6 +13,7 @@ import {
   isWitness,
   type RepairReport,
 } from "../../wire/repair-report.ts";
+import { checkAudit } from "./audit-check.ts";
 import {
   type ClusterReport,
   describeForeign,
@@ -64,6 +65,7 @@ export function checkHealth(
     ...checkDisks(report),
     ...checkService(report),
     ...checkRecovery(repairs),
+    ...checkAudit(repairs),
     ...(repairs.length > 0
       ? [exceptFor(unreported, checkDamage(repairs)), checkScrubs(repairs)]
       : []),

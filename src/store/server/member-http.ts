@@ -56,7 +56,7 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
       ["/metrics/history", dependencies.history.endpoint],
       ...administration,
     ]),
-    audit: dependencies.audit?.onHttp,
+    audit: dependencies.audit,
     auditedPaths: administration.map(([path]) => path),
     log,
     ...config.http,

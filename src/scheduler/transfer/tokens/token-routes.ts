@@ -137,7 +137,8 @@ function errorReporter(
       refusals.get(body.code)?.log((suppressed) => {
         const { name, address } = partyOf(inFlight.get(request)?.by ?? "a token", request.socket);
         const reason = escapeLine(body.message.slice(0, maxReasonLength));
-        log.warn(`refused a call with ${name}`, {
+        // The short format of the log omits the fields.
+        log.warn(`refused a call with ${name} from ${address}: ${reason}`, {
           address,
           reason,
           ...(suppressed > 0 && { suppressed }),

@@ -12,6 +12,7 @@ import type { LogOutput } from "../../../io/log/log-output.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { settlesWithin } from "../../../io/time/delay.ts";
 import type { AuditRecord } from "../../../wire/audit-record.ts";
+import type { AuditState } from "../../../wire/repair-report.ts";
 import { jsonOf, RecordWriter } from "./record-writer.ts";
 
 export interface AuditLogOptions {
@@ -44,6 +45,7 @@ export class AuditLog {
   #gap: { lostRecords: number; readonly sinceMs: number; untilMs: number } | undefined;
   #records = 0;
   #lostRecords = 0;
+  #lostAtMs: number | undefined;
   #droppedLines = 0;
 
   constructor(options: AuditLogOptions, dependencies: AuditLogDependencies) {
@@ -60,6 +62,14 @@ export class AuditLog {
     this.#droppedLines = output.state.droppedLines;
     output.maxQueuedBytes += this.#maxQueuedBytes;
     this.#mark({ operation: "AuditStart" });
+  }
+
+  get state(): AuditState {
+    const isStalled = (this.#output?.state.stalledMs ?? 0) > 0;
+    return {
+      isStalled,
+      lostAgoMs: this.#lostAtMs && this.#dependencies.clock.now() - this.#lostAtMs,
+    };
   }
 
   /** The metrics of a member without an audit log stay at zero. */
@@ -94,10 +104,7 @@ export class AuditLog {
     this.#output = undefined;
     const isIdle = await settlesWithin(clock, closeMs, output.whenIdle());
     if (isIdle && output.state.droppedLines === this.#droppedLines) return;
-    log.error(`the last audit records are lost, because ${output.name} does not accept them`, {
-      "dropped-lines": output.state.droppedLines - this.#droppedLines,
-      "queued-bytes": output.queuedBytes,
-    });
+    log.error(`the last audit records are lost, because ${output.name} does not accept them`);
   }
 
   #onRecord(): void {
@@ -142,6 +149,7 @@ export class AuditLog {
     this.#gap.lostRecords += records;
     this.#gap.untilMs = clock.wallNow();
     this.#lostRecords += records;
+    this.#lostAtMs = clock.now();
   }
 
   #markGap(): void {

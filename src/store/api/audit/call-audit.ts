@@ -105,7 +105,7 @@ export class CallAudit {
   }
 
   /** Records a request to an administrative HTTP endpoint, or one that never reached the gateway. */
-  readonly onHttp = (request: HttpRequest, path: string, result: CallResult, error: string) => {
+  onHttp(request: HttpRequest, path: string, result: CallResult, error: string): void {
     const { remoteAddress: address, secure, method } = request;
     const { authorization, "user-agent": library } = request.headers;
     const user = this.#dependencies.callers.nameOf({
@@ -116,7 +116,11 @@ export class CallAudit {
     const origin = new ConnectionOrigins("http", peer, library).of([], user);
     this.#writer.beginCall(`${method} ${path}`, origin, result, error, this.#revision);
     this.#writer.end();
-  };
+  }
+
+  get state(): AuditLog["state"] {
+    return this.#dependencies.log.state;
+  }
 
   get #revision(): number {
     return this.#dependencies.replica.store.currentRevision;

@@ -48,7 +48,7 @@ export interface HttpRouterOptions {
   /** Additional endpoints, by path. */
   readonly extraEndpoints?: ReadonlyMap<string, Endpoint>;
   /** Receives the requests to `auditedPaths`, and those that are refused before the gateway. */
-  readonly audit?: CallAudit["onHttp"] | undefined;
+  readonly audit?: Pick<CallAudit, "onHttp" | "state"> | undefined;
   readonly auditedPaths?: readonly string[];
   readonly log: Logger;
   /** Origins from which browsers may send requests. "*" allows all. */
@@ -97,7 +97,7 @@ export class HttpRouter {
     const isForGateway = gateway !== undefined && Gateway.owns(path);
     const isAudited = audit !== undefined && (isForGateway || auditedPaths?.includes(path));
     const refuse = (status: number, reason: string): void => {
-      if (isAudited) audit(request, path, "refused", reason);
+      if (isAudited) audit.onHttp(request, path, "refused", reason);
       if (isForGateway) reply.send(status, jsonHeaders, refusalJson(status, reason));
       else send(reply, textReply(status, reason));
     };
@@ -123,7 +123,8 @@ export class HttpRouter {
     }
     return serveEndpoint(this.#clientEndpoints, path, query, request, reply, cors, (answer) => {
       const failure = answer.status === 403 ? "refused" : "failed";
-      if (isAudited) audit(request, path, answer.status === 200 ? "ok" : failure, answer.body);
+      if (isAudited)
+        audit.onHttp(request, path, answer.status === 200 ? "ok" : failure, answer.body);
     });
   }
 
@@ -189,7 +190,11 @@ function repairEndpointOf(options: HttpRouterOptions): Endpoint {
     const { damages, scrub, found, repaired } = repairStatus;
     const report = { name, isServing: !health.isStarting?.(), damages, scrub, found, repaired };
     const certificates = options.certificates?.();
-    return reply(200, JSON.stringify({ ...report, certificates }), "application/json");
+    return reply(
+      200,
+      JSON.stringify({ ...report, certificates, audit: options.audit?.state }),
+      "application/json",
+    );
   });
 }
 
