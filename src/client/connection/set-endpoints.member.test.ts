@@ -6,7 +6,7 @@ import { FaultyLink } from "../testing/faulty-link.ts";
 test.for(["added", "replaced"])(
   "a watch and a read leave a silent member once an endpoint is %s",
   async (change) => {
-    await using portal = await Portal.start();
+    await using portal = await Portal.start({ memory: true });
     await using first = await FaultyLink.to(portal.endpoints[0]);
     await using client = new Client(
       { endpoints: first.address, timeoutMs: 60_000 },
