@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { silentLogger } from "../src/base/log/logger.ts";
+import { runCommandLine } from "../src/cli/cli.ts";
+import { testIo } from "../src/cli/testing/test-io.ts";
 import { Client } from "../src/client/client.ts";
 import { prefix } from "../src/index.ts";
 import { ManualClock } from "../src/io/testing/manual-clock.ts";
@@ -88,6 +90,18 @@ test("relays the party that a call is made for", async () => {
   await expect
     .poll(() => readFileSync(file, "utf8"))
     .toContain('"onBehalfOf":"REST user bob","onBehalfOfAddress":"10.0.0.1:5"');
+});
+
+test.each([
+  ["du", /a\/ +\(9\d% in b\/\).*other keys, history and overhead/s],
+  ["cluster top", /the endpoint is a gRPC proxy/],
+])("%s allows for what a proxy hides", async (command, expected) => {
+  const client = (await start({ namespace: "ns/" })).clientOf();
+  for (const key of ["a/a/1", "a/c"]) await client.put(key, "");
+  for (const key of ["a/b/1", "a/b/2"]) await client.put(key, "v".repeat(100));
+  const { io, out, err } = testIo({ env: { PORTAL_ENDPOINTS: client.endpoints.join() } });
+  await runCommandLine(command.split(" "), io);
+  expect(out() + err()).toMatch(expected);
 });
 
 test("ends shared watches and cached reads when their credentials lose access", async () => {

@@ -54,7 +54,7 @@ test("one command each names the flooded resource, the grown prefix and the dele
   const top = await run(portalScript, ["cluster", "top", ...connection]);
   expect(top).toMatch(/PREFIX.*\n.* \/registry\/configmaps\/\n/);
   const du = await run(portalScript, ["du", "/registry/", ...connection]);
-  expect(du).toMatch(/ENTRY\n.* \/registry\/configmaps\/\n/);
+  expect(du).toMatch(/ENTRY\n.* \/registry\/configmaps\/ +\(99% in default/);
   const audit = await run(portalScript, [
     "audit",
     log,

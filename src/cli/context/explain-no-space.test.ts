@@ -5,7 +5,7 @@ test("the no-space hint blames the quota, the disk, or both if the cause is unkn
   const roomy = { errors: [], dbSizeBytes: 1e6, dbQuotaBytes: 2e9 };
   expect(noSpaceHint(roomy)).toMatch(/^the disk is full/);
   expect(noSpaceHint({ ...roomy, errors: ["memberID:1 alarm:NOSPACE "] })).toMatch(
-    /^compact.*`portal du`/,
+    /^run `portal du`.*compact.*alarm disarm/,
   );
   const errors = ["memberID:1 alarm:NOSPACE ", "the disk is full: no space left for the log"];
   expect(noSpaceHint({ ...roomy, errors })).toMatch(/^the disk is full/);

@@ -13,7 +13,7 @@ type Space = Pick<MemberStatus, "errors" | "dbSizeBytes" | "dbQuotaBytes">;
  */
 const maxRequestBytes = 10 * 1024 * 1024;
 const forQuota =
-  "compact and defragment the store, restart Portal with --compact-when-full, or raise the server's --quota-backend-bytes; `portal du` shows what fills it";
+  "run `portal du` to see what fills the store; then compact and defragment the store, restart Portal with --compact-when-full, or raise the server's --quota-backend-bytes; finish with `portal alarm disarm`";
 const forDisk = "free space on the disk that holds the member's data directory";
 export const fullDiskHint = `the disk is full (the quota is not the cause): ${forDisk}; writes then resume automatically`;
 

@@ -9,6 +9,7 @@ import {
 } from "../../operations/key-listing/database-space.ts";
 import type { KeyWalk } from "../../operations/key-listing/key-walk.ts";
 import {
+  type EntryUsage,
   type LevelUsage,
   measureLevel,
   type Usage,
@@ -38,7 +39,14 @@ export async function runDu(run: CommandRun, args: string[], flags: DuFlags): Pr
     await run.printText(usageText(run, usage));
     const database = await readDatabaseSpace(client, walk, usage.total);
     if (run.isJson) {
-      const entries = usage.entries.map((entry) => ({ ...entry, key: formatKey(run, entry.key) }));
+      const printable = (one: { readonly key: Uint8Array }) => ({
+        ...one,
+        key: formatKey(run, one.key),
+      });
+      const entries = usage.entries.map(({ largest, ...entry }) => ({
+        ...printable(entry),
+        largest: largest && printable(largest),
+      }));
       await run.printJson({ ...walkJson(run, walk), ...usage, entries, database });
     } else if (database) {
       await run.cli.print(databaseText(run, database, walk, usage.total));
@@ -55,12 +63,18 @@ function usageText(run: CommandRun, { entries, others, total }: LevelUsage): str
     keys.toLocaleString("en"),
     name,
   ];
-  const rows = entries.map((entry) => row(entry, formatKey(run, entry.key)));
+  const rows = entries.map((entry) => row(entry, entryText(run, entry)));
   if (others.entries > 0) {
     rows.push(row(others, `(${others.entries.toLocaleString("en")} more, see --limit)`));
   }
   rows.push(row(total, "(total)"));
   return plainTable(["SIZE", "KEYS", "ENTRY"], rows, { colors: run.screen.colors });
+}
+
+function entryText(run: CommandRun, { key, bytes, largest }: EntryUsage): string {
+  if (!largest || 2 * largest.bytes <= bytes) return formatKey(run, key);
+  const name = formatKey(run, largest.key.subarray(key.length));
+  return `${formatKey(run, key)}  (${Math.floor((100 * largest.bytes) / bytes)}% in ${name})`;
 }
 
 function databaseText(run: CommandRun, space: DatabaseSpace, walk: KeyWalk, live: Usage): string {
@@ -89,7 +103,8 @@ function databaseText(run: CommandRun, space: DatabaseSpace, walk: KeyWalk, live
 /** Names everything that the remainder can contain, because the API cannot divide it further. */
 function describeRemainder(space: DatabaseSpace, walk: KeyWalk): [name: string, remedy: string] {
   if (space.otherLiveBytes === undefined) {
-    const remedy = walk.isRestricted ? "ask an administrator" : "see `portal du` without a prefix";
+    const wider = `see \`portal du\` without a ${walk.prefix.length > 0 ? "prefix" : "proxy"}`;
+    const remedy = walk.isRestricted ? "ask an administrator" : wider;
     return ["other keys, history and overhead", remedy];
   }
   if (!space.hasHistory) return ["storage overhead", "the history is compacted already"];

@@ -61,6 +61,9 @@ export async function readDatabaseSpace(
 }
 
 async function measureOutside(client: Client, prefix: Uint8Array): Promise<number | undefined> {
+  // A gRPC proxy, whose member list has no cluster ID, may hide all keys outside its namespace.
+  const { header } = await client.cluster.memberList({ serializable: true });
+  if (header.clusterId === 0n) return undefined;
   if (prefix.length === 0) return 0;
   const [zero, end] = [Uint8Array.of(0), prefixEnd(prefix)];
   const spans = [

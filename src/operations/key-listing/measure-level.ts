@@ -1,7 +1,7 @@
 // Finds the largest entries of a level. Memory depends on how many are kept, not on how many exist.
 
 import type { KeyWalk } from "./key-walk.ts";
-import { walkLevel } from "./walk-level.ts";
+import { type Subfolder, walkLevel } from "./walk-level.ts";
 
 export interface Usage {
   keys: number;
@@ -12,6 +12,7 @@ export interface Usage {
 export interface EntryUsage extends Usage {
   readonly kind: "key" | "folder";
   readonly key: Uint8Array;
+  readonly largest: Subfolder | undefined;
 }
 
 export interface LevelUsage {
@@ -30,9 +31,9 @@ export async function measureLevel(
   const others = { entries: 0, keys: 0, bytes: 0 };
   const total = { keys: 0, bytes: 0 };
   for await (const batch of walkLevel(walk, { separator, measures: true })) {
-    for (const { key, kv, keys, bytes } of batch) {
+    for (const { key, kv, keys, bytes, largest } of batch) {
       // The copy keeps an entry from retaining the values of its whole chunk.
-      entries.push({ kind: kv ? "key" : "folder", key: new Uint8Array(key), keys, bytes });
+      entries.push({ kind: kv ? "key" : "folder", key: new Uint8Array(key), keys, bytes, largest });
       total.keys += keys;
       total.bytes += bytes;
     }

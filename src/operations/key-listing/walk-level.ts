@@ -20,6 +20,13 @@ export interface Entry {
   bytes: number;
   /** True if the rest of the folder was skipped, so that it may have more keys. */
   isSkipped: boolean;
+  /** The largest folder directly inside this one, if values were read. */
+  largest?: Subfolder | undefined;
+}
+
+export interface Subfolder {
+  readonly key: Uint8Array;
+  bytes: number;
 }
 
 export interface LevelOptions {
@@ -38,6 +45,7 @@ export async function* walkLevel(
 ): AsyncGenerator<Entry[], void> {
   const folderOf = folderRule(walk.prefix, separator);
   let last: Entry | undefined;
+  let subfolder: Subfolder | undefined;
   for await (const kvs of walk.chunks(!measures)) {
     const finished: Entry[] = [];
     for (const kv of kvs) {
@@ -49,6 +57,7 @@ export async function* walkLevel(
       }
       last.keys += 1;
       last.bytes += kv.key.length + kv.value.length;
+      if (measures && !last.kv) subfolder = addToSubfolder(last, subfolder, kv, separator);
     }
     if (!measures && last && last.keys >= minSkippedKeys) {
       last.isSkipped = true;
@@ -57,6 +66,24 @@ export async function* walkLevel(
     if (finished.length > 0) yield finished;
   }
   if (last) yield [last];
+}
+
+/** Keys arrive in order, so a key is either in the `previous` subfolder or in one that is new. */
+function addToSubfolder(
+  entry: Entry,
+  previous: Subfolder | undefined,
+  { key, value }: KeyValue,
+  separator: Uint8Array,
+): Subfolder | undefined {
+  let subfolder = previous;
+  if (!subfolder || !hasAt(key, 0, subfolder.key)) {
+    const at = asBuffer(key).indexOf(separator, entry.key.length + 1);
+    if (at === -1) return undefined;
+    subfolder = { key: new Uint8Array(key.subarray(0, at + separator.length)), bytes: 0 };
+  }
+  subfolder.bytes += key.length + value.length;
+  if (subfolder.bytes > (entry.largest?.bytes ?? 0)) entry.largest = subfolder;
+  return subfolder;
 }
 
 /**

@@ -38,6 +38,11 @@ interface Discovery extends MemberList {
 }
 
 const defaultGraceMs = 1_500;
+/** A gRPC proxy lists the proxies instead of the members, and no cluster ID. */
+const hiddenByProxy = {
+  name: "any other member",
+  problem: "the endpoint is a gRPC proxy; pass a member's address to see all",
+};
 
 export class LoadCollector implements AsyncDisposable {
   readonly #client: Client;
@@ -68,7 +73,10 @@ export class LoadCollector implements AsyncDisposable {
       return {
         at: systemClock.wallNow(),
         members: [...loads.keys()].map(nameOf).sort(),
-        missing: missing.sort((a, b) => a.name.localeCompare(b.name)),
+        missing:
+          discovery.header.clusterId === 0n && loads.size > 0
+            ? [hiddenByProxy]
+            : missing.sort((a, b) => a.name.localeCompare(b.name)),
         ...mergeLoads([...loads.values()], options),
       };
     } finally {
