@@ -8,7 +8,7 @@ import type { FlagSettings } from "./flags/flag-table.ts";
 import { defaultAuditBackups, defaultLogSizeMiB } from "./flags/log-flags.ts";
 
 export interface LogSettings
-  extends Omit<FlagSettings["log"], "rotates" | "rotationJson" | "logger"> {
+  extends Omit<FlagSettings["log"], "rotates" | "rotationJson" | "logger" | "keyLevels"> {
   /** Rotation settings for the single file among the outputs. */
   readonly rotation?: LogRotation | undefined;
   /**
@@ -30,7 +30,7 @@ const streamOutputs: readonly string[] = ["default", "stderr", "stdout", "system
 
 /** Throws a ConfigError if the outputs conflict or the rotation settings are invalid. */
 export function resolveLogSettings(
-  { rotates, rotationJson, logger: _, ...settings }: FlagSettings["log"],
+  { rotates, rotationJson, logger: _, keyLevels: __, ...settings }: FlagSettings["log"],
   isStructured: boolean,
   hasAuditLog = false,
 ): LogSettings {

@@ -86,6 +86,7 @@ export function resolveSettings(
     srvDiscovery: srvDomain === "" ? undefined : { domain: srvDomain, suffix: srvName },
     tracing: resolveTracing(groups.tracing),
     log: resolveLogSettings(groups.log, isLogStructured, groups.audit.output !== ""),
+    slowRequests: { keyLevels: groups.log.keyLevels },
     audit: resolveAuditSettings(
       groups.audit,
       groups.log.outputs,

@@ -127,7 +127,12 @@ export function memberServices(
     ...(rules ? [rules.guard] : []),
     writeOrder,
   ];
-  const slow = new SlowRequests({ pauses: replica.metrics.pauses, clock, log, ended });
+  const slow = new SlowRequests(config.slowRequests, {
+    pauses: replica.metrics.pauses,
+    clock,
+    log,
+    ended,
+  });
   const grpcOptions: GrpcServerOptions = {
     sharesContext: true,
     admission: inFlight,

@@ -100,18 +100,24 @@ test("only an administrator sees other callers, and prefixes that the user may n
   expect(await (await fetch(`${fixture.url}/metrics`)).text()).not.toMatch(/"ann"|\/app\//);
 });
 
-test("a slow request's line names its caller and prefix, but not its key", async () => {
-  const fixture = await start({ "warning-unary-request-duration": "1ns" });
-  await (await fixture.enable()).put("/app/sessions/secret-id/data");
-  const line = () => JSON.parse(fixture.lines.find((one) => one.includes("KV/Put")) ?? "{}");
-  await expect.poll(line).toMatchObject({
-    user: "root",
-    library: "grpc-portal/0.1",
-    prefix: "/app/sessions/",
-    "request size": 33,
-  });
-  expect(fixture.lines.join()).not.toContain("secret-id");
-});
+test.each([
+  [{}, "/app/sessions/"],
+  [{ "log-key-levels": "1" }, "/app/"],
+])(
+  "with %j, a slow request's line names its caller and %s, but not its key",
+  async (flags, prefix) => {
+    const fixture = await start({ "warning-unary-request-duration": "1ns", ...flags });
+    await (await fixture.enable()).put("/app/sessions/secret-id/data");
+    const line = () => JSON.parse(fixture.lines.find((one) => one.includes("KV/Put")) ?? "{}");
+    await expect.poll(line).toMatchObject({
+      user: "root",
+      library: "grpc-portal/0.1",
+      prefix,
+      "request size": 33,
+    });
+    expect(fixture.lines.join()).not.toContain("secret-id");
+  },
+);
 
 test("a flood is estimated, while its large calls and other connections are counted exactly", async () => {
   const fixture = await start();

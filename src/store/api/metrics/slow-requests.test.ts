@@ -15,7 +15,7 @@ function reportBacklog() {
   const { logger: log, lines } = recordingLogger();
   const ending = new AbortController();
   onTestFinished(() => ending.abort());
-  const slow = new SlowRequests({ pauses, clock, log, ended: ending.signal });
+  const slow = new SlowRequests({ keyLevels: 2 }, { pauses, clock, log, ended: ending.signal });
   slow.register(registry);
   const report = (tookMs: number) => slow.report(call as ServerCall, tookMs, Status.OK);
   pauses.record("wal-sync", 0, 5000);

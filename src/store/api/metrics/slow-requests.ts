@@ -32,19 +32,20 @@ export interface SlowRequestsDependencies {
 /** A garbage collection or a late timer is reported only after the call that it has delayed. */
 const reportDelayMs = 10;
 const lineLimit = { maxLines: 10, periodMs: 10_000 };
-/** Whole keys can be secrets, and deeper levels often hold an ID. */
-const loggedLevels = 2;
 
 export class SlowRequests {
   /** The clock for the gRPC server, which reads it once in each turn of the event loop that has calls. */
   readonly serverClock: Clock;
+  readonly #keyLevels: number;
   readonly #dependencies: SlowRequestsDependencies;
   readonly #lines: RateLimitedLogger;
   readonly #summary: SlowSummary;
   /** The number of slow calls, by "cause job". Series start at zero, so that `rate()` sees the first call. */
   readonly #counts = new Map([...pauseCauses, "other"].map((cause) => [`${cause} none`, 0]));
 
-  constructor(dependencies: SlowRequestsDependencies) {
+  /** Whole keys can be secrets, so a line shows at most `keyLevels` levels of one. */
+  constructor(options: { readonly keyLevels: number }, dependencies: SlowRequestsDependencies) {
+    this.#keyLevels = options.keyLevels;
     this.#dependencies = dependencies;
     const { pauses, clock, ended } = dependencies;
     this.#lines = new RateLimitedLogger(lineLimit, clock);
@@ -72,7 +73,7 @@ export class SlowRequests {
       const { cause, during, parts } = pauses.explain(endMs - tookMs, endMs);
       const series = `${cause} ${during}`;
       this.#counts.set(series, (this.#counts.get(series) ?? 0) + 1);
-      const slow = describe(call, tookMs, cause);
+      const slow = describe(call, tookMs, cause, this.#keyLevels);
       const isLogged = this.#lines.log((suppressed) =>
         log.named("v3rpc/interceptor").warn("request stats", {
           "start time": new Date(wallStartMs).toISOString(),
@@ -116,10 +117,10 @@ export class SlowRequests {
   }
 }
 
-function describe(call: ServerCall, tookMs: number, cause: string): SlowCall {
+function describe(call: ServerCall, tookMs: number, cause: string, keyLevels: number): SlowCall {
   const activity = activityOf(call);
   const { receivedBytes = 0, sentBytes = 0 } = call instanceof ServerCallBase ? call : {};
   const caller = activity?.caller ?? callerOf(call.peer, undefined);
-  const prefix = asBuffer(firstLevels(activity?.key ?? emptyBytes, loggedLevels)).toString();
+  const prefix = asBuffer(firstLevels(activity?.key ?? emptyBytes, keyLevels)).toString();
   return { caller, prefix, method: call.method.path, tookMs, cause, receivedBytes, sentBytes };
 }

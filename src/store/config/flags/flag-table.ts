@@ -78,6 +78,7 @@ export const portalOnlyFlags: ReadonlySet<string> = new Set<FlagName>([
   "io-threads",
   "limits-file",
   "listen-native-urls",
+  "log-key-levels",
   "max-repairs-per-hour",
   "read-mode",
   "rejoin",

@@ -27,6 +27,11 @@ export const logFlags = {
     `{"maxsize": ${defaultLogSizeMiB}, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}`,
     "Log rotation settings as JSON: the file size in MiB (maxsize), the days (maxage) and number (maxbackups) of old files to keep, where 0 keeps all, whether their names use local time, and whether they are compressed.",
   ),
+  keyLevels: number(
+    "log-key-levels",
+    2,
+    "Number of a key's levels that the line of a slow request shows. The last part of a key is never shown.",
+  ),
   logger: choice("logger", ["zap"], "Logger whose output format to use. Only zap is supported."),
 };
 
