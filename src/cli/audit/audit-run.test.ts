@@ -235,3 +235,9 @@ test("accepts a key as it was printed", async () => {
   expect(await Promise.all(found)).toEqual([[0], [1], [2]]);
   expect((await audit(["-", "--key=a\\b"], log)).err).toContain("invalid escape");
 });
+
+test("warns of another program's backups unless they are named", async () => {
+  const files = [write("a.log", line(1)), write("a.log.1", line(0))];
+  expect((await audit(files.slice(0, 1))).err).toMatch(/a\.log\.1 was not read/);
+  expect(await audit(files)).toMatchObject({ err: "", seconds: [0, 1] });
+});

@@ -9,7 +9,7 @@ import {
   AuditSearch,
 } from "../../operations/audit/audit-search.ts";
 import { Coverage } from "../../operations/audit/coverage.ts";
-import { findLogs } from "../../operations/audit/log-files.ts";
+import { findForeignBackups, findLogs } from "../../operations/audit/log-files.ts";
 import { readRecords } from "../../operations/audit/read-records.ts";
 import { parseSince } from "../../scheduler/commands/monitoring/log-range.ts";
 import { ControlError } from "../../scheduler/shared/model/control-error.ts";
@@ -31,6 +31,8 @@ export async function runAudit(run: CommandRun, paths: string[], flags: AuditQue
     hasWarned = true;
     cli.note(`Warning: ${escapeLine(message)}`);
   };
+  for (const path of await findForeignBackups(paths))
+    warn(`${path} was not read; name it too if it is a backup`);
   const format = (match: AuditMatch) =>
     run.isJson
       ? JSON.stringify({ ...match.record, inferred: match.inferred })

@@ -99,7 +99,7 @@ const lastWriteCode = `
  * Writes the queued lines without the event loop, and returns false if the output hangs. It uses
  * another thread, because a synchronous write cannot time out.
  */
-function writeRest(output: LogOutput): boolean {
+export function writeRest(output: LogOutput): boolean {
   const { descriptor } = output.sink;
   if (descriptor === undefined) return true;
   const bytes = Buffer.concat(output.take());

@@ -51,11 +51,11 @@ test.each<[string, (path: string) => void, string]>([
   },
 );
 
-test("a file that another program has moved is created again", async () => {
-  const { path, clock, file } = setUp();
+test("a file that another program has moved is created again for the next write", async () => {
+  const { path, file } = setUp();
+  await file.open();
   await file.write(Buffer.from("one\n"));
   renameSync(path, `${path}.1`);
-  clock.advance(1000);
   await file.write(Buffer.from("two\n"));
   expect(readFileSync(path, "utf8")).toBe("two\n");
 });

@@ -2,7 +2,7 @@
 // full disk then looks like a slow one to the `LogOutput` in front, and leaves no partial line.
 //
 // An operator may free that disk by deleting the file, and logrotate may move it. The sink therefore
-// checks that the path still leads to its file, and opens the path again otherwise.
+// checks before each write that the path still leads to its file, and opens the path again otherwise.
 
 import { lstat, open, stat } from "node:fs/promises";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -23,7 +23,6 @@ export interface RetryingFileDependencies {
   readonly onFailure: (error: unknown) => void;
 }
 
-/** The interval of both the retries and the checks of the path. */
 const retryMs = 1000;
 const newline = 0x0a;
 
@@ -34,7 +33,6 @@ export class RetryingFile implements LogSink {
   readonly #rotating: RotatingFile;
   readonly #retry = new Wakeup();
   #file: FileSink;
-  #checkedMs = Number.NEGATIVE_INFINITY;
   #needsNewline = false;
   #isStopped = false;
 
@@ -72,7 +70,7 @@ export class RetryingFile implements LogSink {
     const { clock, onFailure } = this.#dependencies;
     for (let at = 0, isRetry = false; ; isRetry = true) {
       try {
-        if (await this.#isReplaced(isRetry)) {
+        if (await this.#isReplaced()) {
           at = lines.subarray(0, at).lastIndexOf(newline) + 1;
           await this.open();
         }
@@ -104,11 +102,8 @@ export class RetryingFile implements LogSink {
   }
 
   /** Reports whether the file has been deleted, moved or truncated. */
-  async #isReplaced(mustCheck: boolean): Promise<boolean> {
-    const nowMs = this.#dependencies.clock.now();
+  async #isReplaced(): Promise<boolean> {
     if (this.descriptor === undefined) return true;
-    if (!mustCheck && nowMs - this.#checkedMs < retryMs) return false;
-    this.#checkedMs = nowMs;
     const found = await stat(this.#path).catch(() => undefined);
     if (found?.ino !== this.#file.inode) return true;
     return found.isFile() && found.size < this.#file.sizeBytes;

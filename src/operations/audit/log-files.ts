@@ -33,6 +33,24 @@ export async function findLogs(paths: readonly string[]): Promise<Log[]> {
   );
 }
 
+/** Returns the files that are not in `paths` but have the name of one with a number or date appended. */
+export async function findForeignBackups(paths: readonly string[]): Promise<string[]> {
+  const named = new Set(paths.map((path) => resolve(path)));
+  const found: string[] = [];
+  for (const folder of new Set([...named].map((path) => dirname(path)))) {
+    for (const name of await readdir(folder).catch(() => [])) {
+      const path = join(folder, name);
+      if (
+        !named.has(path) &&
+        activePathOf(path) === path &&
+        named.has(withoutGzip(path).replace(/[.-]\d[\d-]*$/, ""))
+      )
+        found.push(path);
+    }
+  }
+  return found;
+}
+
 async function* openWithBackups(path: string): AsyncGenerator<LogFile> {
   // The file is opened before the listing, so that a later rotation cannot move its records away.
   const active = await open(path).catch(failure(path));

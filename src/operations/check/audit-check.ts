@@ -1,7 +1,6 @@
 // Derives the health check of the audit log. It never fails, because the store serves regardless.
 
 import type { RepairReport } from "../../wire/repair-report.ts";
-import type { HealthCheck } from "./health-checks.ts";
 
 /** A loss stays in the check for this long, and in the audit log itself for good. */
 const lossNoticeMs = 3_600_000;
@@ -9,7 +8,7 @@ const lossNoticeMs = 3_600_000;
 /** Returns a check only if a member has an audit log. */
 export function checkAudit(
   members: readonly { readonly name: string; readonly repair: RepairReport }[],
-): HealthCheck[] {
+): { name: string; verdict: "ok" | "warning"; text: string; details: string[] }[] {
   if (!members.some(({ repair }) => repair.audit)) return [];
   const problems = members.flatMap(({ name, repair: { audit, isServing } }) => {
     if (!audit) return isServing ? [`${name} records no calls; start it with --audit-log`] : [];

@@ -5,6 +5,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { FileSink } from "../../io/log/file-sink.ts";
 import { type LogOutput, stallMs } from "../../io/log/log-output.ts";
 import { LogOutputs } from "../../io/log/log-outputs.ts";
+import { writeRest } from "../../io/log/process-outputs.ts";
 import { RetryingFile } from "../../io/log/retrying-file.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
@@ -55,10 +56,12 @@ export class MemberAudit {
     await waitAtMost(this.#clock, stallMs, opening);
     this.#file = { sink, output: this.#outputs.add(path, sink, opening) };
     this.log.start(this.#file.output);
+    if (this.#outputs !== this.#logger.outputs) process.on("exit", this.#onExit);
   }
 
   async close(): Promise<void> {
     const file = this.#file;
+    process.off("exit", this.#onExit);
     file?.sink.stop();
     await this.log.close();
     void file?.output.whenIdle().then(() => {
@@ -66,6 +69,16 @@ export class MemberAudit {
       this.#outputs.remove(file.output);
     });
   }
+
+  /** Saves the last records of an embedded member whose program exits without closing it. */
+  readonly #onExit = (exitCode: number): void => {
+    const output = this.#file?.output;
+    if (output === undefined || output.state.stalledMs > 0) return;
+    const isComplete = exitCode === 0 && !output.isBusy;
+    output.hold();
+    this.log.stop(isComplete);
+    writeRest(output);
+  };
 
   /** The process has only the queue of stderr if both streams lead to the same destination. */
   #stream(name: "stdout" | "stderr"): LogOutput {

@@ -11,12 +11,13 @@ import { AuditLog, batchMs } from "./audit-log.ts";
 const maxQueuedBytes = 4096;
 
 /** Returns a log whose output finishes a write only when `drain` is called. */
-function slowLog() {
+function slowLog(isFailing = () => false) {
   const [clock, registry] = [new ManualClock(), new MetricRegistry()];
   const written: AuditRecord[] = [];
   const waiting: (() => void)[] = [];
   const write = async (bytes: Buffer) => {
     await new Promise<void>((resolve) => waiting.push(resolve));
+    if (isFailing()) throw new Error("ENOSPC");
     for (const line of bytes.toString().trim().split("\n")) written.push(JSON.parse(line));
   };
   const sink = { write, descriptor: undefined, usesThreadPool: false };
@@ -68,4 +69,20 @@ test("a hung output delays the close by two seconds at most", async () => {
   await clock.pass(2001);
   await closing;
   expect(written).toEqual([]);
+});
+
+test("a stream that fails for a while gets one gap with all lost records", async () => {
+  let revision = 0;
+  const { clock, record, drain, written } = slowLog(() => revision >= 1 && revision <= 10);
+  for (; revision < 13; revision++) {
+    record(revision);
+    clock.advance(batchMs);
+    await drain();
+  }
+  expect(written.slice(1)).toMatchObject([
+    { revision: 0 },
+    { lostRecords: 10 },
+    { revision: 11 },
+    { revision: 12 },
+  ]);
 });

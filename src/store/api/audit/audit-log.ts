@@ -26,11 +26,17 @@ export interface AuditLogDependencies {
   readonly log: Logger;
 }
 
-/** A write for each record would add a third to the CPU time of a lone put. */
+/** Records wait this long, so that even the puts of a lone caller share a write. */
 export const batchMs = 50;
 const batchBytes = 64 * 1024;
 const gapRetryMs = 1000;
 const closeMs = 2000;
+
+interface Gap {
+  lostRecords: number;
+  readonly sinceMs: number;
+  untilMs: number;
+}
 
 export class AuditLog {
   readonly writer: RecordWriter;
@@ -42,7 +48,10 @@ export class AuditLog {
   #output: LogOutput | undefined;
   #timer: Timer | undefined;
   #batchStartMs = 0;
-  #gap: { lostRecords: number; readonly sinceMs: number; untilMs: number } | undefined;
+  #writtenStartMs = 0;
+  #gap: Gap | undefined;
+  /** The gap that the last flush has marked. */
+  #marked: Gap | undefined;
   #records = 0;
   #lostRecords = 0;
   #lostAtMs: number | undefined;
@@ -59,6 +68,7 @@ export class AuditLog {
   /** Call this before the member serves. The ordinary log may share `output`, and keeps its room. */
   start(output: LogOutput): void {
     this.#output = output;
+    this.#writtenStartMs = this.#dependencies.clock.wallNow();
     this.#droppedLines = output.state.droppedLines;
     output.maxQueuedBytes += this.#maxQueuedBytes;
     this.#mark({ operation: "AuditStart" });
@@ -91,17 +101,22 @@ export class AuditLog {
     );
   }
 
+  /** Queues the remaining records, and an AuditStop if the caller knows that none is missing. */
+  stop(isComplete: boolean): void {
+    this.settleCalls();
+    this.#flush();
+    this.#timer?.cancel();
+    this.#markGap();
+    if (isComplete) this.#mark({ operation: "AuditStop" });
+    this.#output = undefined;
+  }
+
   /** Writes the remaining records, unless the output hangs. It never rejects. */
   async close(): Promise<void> {
     const { clock, log } = this.#dependencies;
     const output = this.#output;
     if (output === undefined) return;
-    this.settleCalls();
-    this.#flush();
-    this.#timer?.cancel();
-    this.#markGap();
-    this.#mark({ operation: "AuditStop" });
-    this.#output = undefined;
+    this.stop(true);
     const isIdle = await settlesWithin(clock, closeMs, output.whenIdle());
     if (isIdle && output.state.droppedLines === this.#droppedLines) return;
     log.error(`the last audit records are lost, because ${output.name} does not accept them`);
@@ -124,28 +139,39 @@ export class AuditLog {
     const output = this.#output;
     this.#timer?.cancel();
     if (output === undefined) return;
-    // A standard stream drops the lines of a failed write, whereas a file repeats the write.
-    const { droppedLines } = output.state;
-    this.#lose(droppedLines - this.#droppedLines);
-    this.#droppedLines = droppedLines;
+    this.#countFailedWrites(output);
     // A gap lasts until half of the queue is free, so that a slow output has few of them.
     if (output.queuedBytes < this.#maxQueuedBytes / (this.#gap ? 2 : 1)) {
       this.#markGap();
       if (records > 0) output.write(batch);
+      this.#writtenStartMs = this.#batchStartMs;
       return;
     }
-    this.#lose(records);
+    this.#lose(records, this.#batchStartMs);
     this.#timer = this.#dependencies.clock.setTimer(gapRetryMs, this.#flush, { unref: true });
   };
 
-  #lose(records: number): void {
+  /** A standard stream drops the lines of a failed write, whereas a file repeats the write. */
+  #countFailedWrites({ state: { droppedLines } }: LogOutput): void {
+    let lines = droppedLines - this.#droppedLines;
+    if (lines > 0 && this.#marked) {
+      // The mark was the first of these lines, so its gap continues.
+      this.#gap = this.#marked;
+      lines--;
+    }
+    this.#marked = undefined;
+    this.#droppedLines = droppedLines;
+    this.#lose(lines, this.#writtenStartMs);
+  }
+
+  #lose(records: number, sinceMs: number): void {
     if (records === 0) return;
     const { clock, log } = this.#dependencies;
     if (this.#gap === undefined)
       log.error(
         `audit records are being lost, because ${this.#output?.name} is full or slow; check its disk or its reader`,
       );
-    this.#gap ??= { lostRecords: 0, sinceMs: this.#batchStartMs, untilMs: 0 };
+    this.#gap ??= { lostRecords: 0, sinceMs, untilMs: 0 };
     this.#gap.lostRecords += records;
     this.#gap.untilMs = clock.wallNow();
     this.#lostRecords += records;
@@ -156,9 +182,9 @@ export class AuditLog {
     if (this.#gap === undefined) return;
     const { lostRecords, sinceMs, untilMs } = this.#gap;
     const since = new Date(sinceMs).toISOString();
+    this.#marked = this.#gap;
     this.#gap = undefined;
     this.#mark({ operation: "AuditGap", lostRecords, since }, untilMs);
-    this.#dependencies.log.warn(`the audit log has a gap of ${lostRecords} records`, { since });
   }
 
   #mark(fields: Omit<AuditRecord, "time" | "member">, atMs = this.#dependencies.clock.wallNow()) {

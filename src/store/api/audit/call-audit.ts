@@ -62,7 +62,7 @@ export class CallAudit {
     const { log, replica } = dependencies;
     this.#writer = log.writer;
     this.#keys = new RequestKeys(options, log.writer);
-    this.#leases = new LeaseAudit(log.writer);
+    this.#leases = new LeaseAudit(log.writer, replica.lessor);
     replica.lessor.observer = this.#leases;
     // The replica may be the successor of one that was repaired.
     log.settleCalls();

@@ -2,7 +2,7 @@
 // same command in the Raft log, so only the leader that proposed an expiry can record it as one.
 
 import { latin1Bytes } from "../../../base/bytes.ts";
-import type { LeaseObserver, RevokedLease } from "../../lease/lessor.ts";
+import type { LeaseObserver, Lessor, RevokedLease } from "../../lease/lessor.ts";
 import type { RecordWriter } from "./record-writer.ts";
 
 /** A record is written within one turn of the event loop, and a lease can have millions of keys. */
@@ -11,21 +11,26 @@ const maxKeyBytes = 1024 * 1024;
 
 export class LeaseAudit implements LeaseObserver {
   readonly #writer: RecordWriter;
-  /** The leases whose expiry this member has proposed. Each leaves when it is revoked. */
-  readonly #expiring = new Set<bigint>();
+  readonly #lessor: Pick<Lessor, "appliedTerm">;
+  /** The term in which this member has proposed each expiry. A lease leaves when it is revoked. */
+  readonly #expiring = new Map<bigint, number>();
   #last: RevokedLease | undefined;
 
-  constructor(writer: RecordWriter) {
+  constructor(writer: RecordWriter, lessor: Pick<Lessor, "appliedTerm">) {
+    this.#lessor = lessor;
     this.#writer = writer;
   }
 
   onExpiring(id: bigint): void {
-    this.#expiring.add(id);
+    this.#expiring.set(id, this.#lessor.appliedTerm());
   }
 
   onRevoked(lease: RevokedLease, revision: number): void {
     this.#last = lease;
-    if (!this.#expiring.delete(lease.id)) return;
+    // An entry of a later term is another member's, because an expiry is never forwarded.
+    const isOwn = this.#expiring.get(lease.id) === this.#lessor.appliedTerm();
+    this.#expiring.delete(lease.id);
+    if (!isOwn) return;
     this.#writer.beginCall("LeaseExpire", undefined, "ok", "", revision);
     this.describe(lease.id, true);
     this.#writer.end();

@@ -1,6 +1,6 @@
 // Holds the writes that wait for the window, in one FIFO queue per connection. Callers get equal shares
 // by cost, and the connections of a caller get equal parts of its share. Opening more connections
-// therefore gains nothing, and programs on one host are still kept apart.
+// under one name therefore gains nothing, and programs on one host are still kept apart.
 //
 // Invariant: a connection is in its caller's ShareQueue, and a caller in `#shares`, exactly while it has
 // waiting writes.
