@@ -22,12 +22,12 @@ export interface AuditRecord {
   readonly operation: string;
   /** It is missing if the member acted on its own. */
   readonly caller?: AuditCaller;
-  /** A change whose result is "unknown" has timed out, and may or may not have been applied. */
+  /** A call whose result is "unknown" was interrupted, and may have changed or read its keys. */
   readonly result?: "ok" | "refused" | "failed" | "unknown";
   readonly error?: string;
   /** The store's revision after the call. */
   readonly revision?: number;
-  /** For a successful transaction, these are the operations that ran, and otherwise those of all branches. */
+  /** A successful transaction lists the operations that ran. Any other lists those of all branches. */
   readonly keys?: readonly AuditKey[];
   /** The number of further keys that did not fit into the record. */
   readonly omittedKeys?: number;
@@ -35,7 +35,7 @@ export interface AuditRecord {
   readonly lease?: string;
   /** The fields of an administrative request, such as the name of a user or a role. */
   readonly request?: Readonly<Record<string, unknown>>;
-  /** For "AuditGap", the number of records that were lost, and the time of the first. */
+  /** An "AuditGap" has the number of lost records, and the time of the first. */
   readonly lostRecords?: number;
   readonly since?: string;
 }

@@ -277,3 +277,13 @@ test.each([
 ])("a member refuses to start with %j", async (flags, message) => {
   await expect(auditedMember(flags)).rejects.toThrow(message);
 });
+
+test("a read whose client hangs up after the first values is not recorded as failed", async () => {
+  const { fixture, records } = await auditedMember({ "audit-read-prefixes": "/s/" });
+  const caller = fixture.caller();
+  const value = Buffer.alloc(20_000);
+  await Promise.all(Array.from({ length: 2000 }, (_, at) => caller.put(`/s/${at}`, { value })));
+  for await (const _ of caller.kv.rangeStream({ key: bytes("/s/"), rangeEnd: bytes("/s0") })) break;
+  await expect.poll(() => records(/Range/)).toHaveLength(1);
+  expect(await records(/Range/)).toMatchObject([{ result: "unknown", keys: [{ key: "/s/" }] }]);
+});

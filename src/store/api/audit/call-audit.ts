@@ -81,7 +81,8 @@ export class CallAudit {
     let result = resultOf(code, message);
     // etcd has no status for the login of a user without a password.
     if (call.kind === "login" && code === Status.UNKNOWN) result = "refused";
-    if (result === "unknown" && !mayHaveEffect(call)) result = "failed";
+    // An interrupted read stays unknown, because its client may have received some of the values.
+    if (result === "unknown" && call.request === undefined) result = "failed";
     if (this.#takes(call, result))
       this.#record(call, origin, result, message, this.#revision, undefined);
   }
