@@ -20,7 +20,7 @@ export interface AuditMatch {
   /** The record's keys and ranges that the query selects. */
   readonly keys: readonly AuditKey[];
   /**
-   * What follows from earlier records.
+   * The conclusion that earlier records allow.
    *
    * - "deleted-with-lease": the record omits the key, whose last put named this lease.
    * - "maybe-deleted-with-lease": the record omits keys, and a wanted key once had this lease.

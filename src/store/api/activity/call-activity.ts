@@ -143,6 +143,7 @@ export class CallActivity implements CallTap {
   /** Counts the events that were sent to one watch of this stream. */
   countEvents(watch: { row: LoadRow | undefined; readonly key: Uint8Array }, bytes: number): void {
     const { history, turnClock } = this.#method;
+    // This closes the watch's row if its interval has ended.
     history.at(turnClock.now());
     if (!watch.row?.isOpen) watch.row = this.#rowOf(watch.key);
     watch.row.sentBytes += bytes;
@@ -225,7 +226,7 @@ export function activityOf(call: object): CallActivity | undefined {
   return tap instanceof CallActivity ? tap : undefined;
 }
 
-/** As in `RequestKeyView`, a single key loses its last byte, so that no prefix is a whole key. */
+/** Drops the last byte of a single key, so that a reported prefix is never the whole key. */
 function countedKeyOf({ key, rangeEnd }: WatchedRange): Buffer {
   return rangeEnd.length > 0 ? key : key.subarray(0, -1);
 }
