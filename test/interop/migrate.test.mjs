@@ -60,14 +60,12 @@ test("recovers when the source compacts revisions that are not yet copied", asyn
   const migration = migrate(pair);
   await migration.waitFor(/caught up with the source/);
   migration.child.kill("SIGSTOP");
-  const stop = startWrites(pair.a);
-  await sleep(1_500);
-  await stop();
+  // The restart ends the watch, whose socket would otherwise buffer the events that follow.
+  await pair.restart("source");
+  await startWrites(pair.a)({ atLeast: 100 });
   await pair.a.delete({ prefix: "base/0000" });
   const { revision } = await pair.a.kv.count(allKeys);
   await pair.a.kv.compact(revision, { physical: true });
-  // Restart the source, because the open watch stream may still buffer the compacted events.
-  await pair.restart("source");
   migration.child.kill("SIGCONT");
   await migration.waitFor(/compacted changes that were not copied yet; comparing again/);
   migration.cutOver();
