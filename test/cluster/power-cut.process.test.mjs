@@ -24,33 +24,38 @@ test("the control, a member that does not sync, loses acknowledged writes", asyn
   expect(problems).toContainEqual(expect.stringMatching(/^acknowledged write: .* is lost/));
 });
 
-test("a single member loses nothing", async () => {
-  expect(await cutSingleMember([])).toEqual([]);
+const writePaths = ["--blocking-wal-writes=false", "--blocking-wal-writes=true"];
+
+test.each(writePaths)("a single member with %s loses nothing", async (flag) => {
+  expect(await cutSingleMember([flag])).toEqual([]);
 });
 
-test("three members lose nothing when all of them or the leader lose power", async () => {
-  const args = ["--snapshot-count=50", "--snapshot-catchup-entries=20", ...electionFlags()];
-  const cluster = await start(3, args);
-  const random = new Seeded(seed);
-  const load = startLoad(cluster);
-  for (let round = 0; round < byLength({ short: 1, full: 3, long: 30 }); round += 1) {
-    await waitForWrites(load, random.between(50, 200));
-    const victims = round % 3 === 1 ? [await cluster.leader()] : cluster.members;
-    await cutPower(victims);
-    // A single victim misses so many entries that it needs a snapshot.
-    if (victims.length === 1) await waitForWrites(load, 100);
-    if (round % 3 > 0) {
-      for (const member of victims) await member.start({ wait: false });
-      await sleep(random.between(200, 1_000));
+test.each(writePaths)(
+  "three members with %s lose nothing when all of them or the leader lose power",
+  async (flag) => {
+    const args = [flag, "--snapshot-count=50", "--snapshot-catchup-entries=20", ...electionFlags()];
+    const cluster = await start(3, args);
+    const random = new Seeded(seed);
+    const load = startLoad(cluster);
+    for (let round = 0; round < byLength({ short: 1, full: 3, long: 30 }); round += 1) {
+      await waitForWrites(load, random.between(50, 200));
+      const victims = round % 3 === 1 ? [await cluster.leader()] : cluster.members;
       await cutPower(victims);
+      // A single victim misses so many entries that it needs a snapshot.
+      if (victims.length === 1) await waitForWrites(load, 100);
+      if (round % 3 > 0) {
+        for (const member of victims) await member.start({ wait: false });
+        await sleep(random.between(200, 1_000));
+        await cutPower(victims);
+      }
+      await Promise.all(victims.map((member) => member.start()));
+      load.switchKeys();
     }
-    await Promise.all(victims.map((member) => member.start()));
-    load.switchKeys();
-  }
-  const { problems } = await checkHistory(cluster, await load.stop());
-  expect(problems, `seed ${seed}`).toEqual([]);
-  expect(new Set((await cluster.hashes()).map(({ hash }) => hash)).size).toBe(1);
-});
+    const { problems } = await checkHistory(cluster, await load.stop());
+    expect(problems, `seed ${seed}`).toEqual([]);
+    expect(new Set((await cluster.hashes()).map(({ hash }) => hash)).size).toBe(1);
+  },
+);
 
 test("a test that is killed with a frozen disk leaves no mount, loop device or image", async () => {
   const program = `

@@ -31,7 +31,7 @@ describe.each(kinds)("%s disk", (kind, make) => {
       const path = join(root, "a");
       const file = await disk.open(path, mode);
       await file.write(Buffer.from("-hello-"), 1, 6, 0);
-      await file.write(Buffer.from("world"), 0, 5, 8);
+      await file.write(Buffer.from("-world-"), 1, 6, 8, true);
       await file.datasync();
       expect(await file.size()).toBe(13);
       const all = Buffer.alloc(20, 1);

@@ -31,7 +31,7 @@ interface Operation {
   stallMs: number;
   /** The time up to which `stallMs` has been counted. */
   countedMs: number;
-  /** Marks a blocking read that is only kept in flight so that the member can react. */
+  /** Marks a blocking operation that is only kept in flight so that the member can react. */
   readonly hasReturned?: true;
 }
 
@@ -141,22 +141,27 @@ export class DiskMonitor {
     this.syncedMs = this.#clock.now();
   };
 
-  /** Runs a synchronous read, and records how long it blocked the event loop. */
-  trackBlockingRead(path: string, read: () => number): number {
+  /** Runs a synchronous operation, and records how long it blocked the event loop. */
+  trackBlocking<Result>(
+    name: "a read" | "a write",
+    path: string,
+    run: () => Result,
+    allowanceMs = 0,
+  ): Result {
     const startedMs = this.#clock.now();
     try {
-      return this.#watchdog ? this.#watchdog.run("a read", path, read) : read();
+      return this.#watchdog ? this.#watchdog.run(name, path, run) : run();
     } finally {
-      const stallMs = this.#clock.now() - startedMs;
-      if (stallMs >= this.slowMs) this.#onBlocked(path, stallMs);
+      const stallMs = this.#clock.now() - startedMs - allowanceMs;
+      if (stallMs >= this.slowMs) this.#onBlocked(name.replace("a ", "a blocking "), path, stallMs);
     }
   }
 
-  /** No code ran during the read, so it stays in flight for a while to let the member react. */
-  #onBlocked(path: string, stallMs: number): void {
+  /** No code ran during the operation, so it stays in flight for a while to let the member react. */
+  #onBlocked(name: string, path: string, stallMs: number): void {
     const countedMs = this.#clock.now() + this.slowMs;
     const operation = {
-      name: "a blocking read",
+      name,
       path,
       stallMs,
       countedMs,

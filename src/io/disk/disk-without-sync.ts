@@ -29,7 +29,7 @@ function unsyncedFile(file: DiskFile): DiskFile {
   return {
     read: (buffer, position) => file.read(buffer, position),
     readNow: (buffer, length, position) => file.readNow(buffer, length, position),
-    write: (source, start, end, position) => file.write(source, start, end, position),
+    write: (...request) => file.write(...request),
     async datasync() {},
     truncate: (sizeBytes) => file.truncate(sizeBytes),
     size: () => file.size(),

@@ -47,8 +47,16 @@ export interface DiskFile {
   /**
    * Writes source[start, end) at `position`. The bytes must not change until the promise resolves.
    * If it rejects, any part of them may have been written.
+   *
+   * With `mayBlock`, the write may run on the calling thread, which saves the thread pool's round trip.
    */
-  write(source: Uint8Array, start: number, end: number, position: number): Promise<void>;
+  write(
+    source: Uint8Array,
+    start: number,
+    end: number,
+    position: number,
+    mayBlock?: boolean,
+  ): Promise<void>;
   /** Makes the written data and the file size durable (fdatasync). */
   datasync(): Promise<void>;
   /** Shortens the file, or extends it with zeros. */
@@ -220,7 +228,14 @@ class SystemFile implements DiskFile {
     return readNow(this.#descriptor, buffer, length, position);
   }
 
-  write(source: Uint8Array, start: number, end: number, position: number): Promise<void> {
+  write(
+    source: Uint8Array,
+    start: number,
+    end: number,
+    position: number,
+    mayBlock = false,
+  ): Promise<void> {
+    if (mayBlock) return this.#writeNow(source, start, end, position);
     return new Promise((resolve, reject) => {
       let from = start;
       const step = (error: Error | null, count: number): void => {
@@ -236,6 +251,12 @@ class SystemFile implements DiskFile {
       };
       fs.write(this.#descriptor, source, from, end - from, position, step);
     });
+  }
+
+  async #writeNow(source: Uint8Array, start: number, end: number, position: number): Promise<void> {
+    for (let from = start; from < end; )
+      from += fs.writeSync(this.#descriptor, source, from, end - from, position + from - start);
+    if (this.#syncsAfterWrite) fs.fdatasyncSync(this.#descriptor);
   }
 
   datasync(): Promise<void> {

@@ -46,12 +46,16 @@ function monitoredFile(
     read: (buffer, position) =>
       monitor.track("a read", path, file.read(buffer, position), buffer.length / bytesPerMs),
     readNow: (buffer, length, position) =>
-      monitor.trackBlockingRead(path, () => file.readNow(buffer, length, position)),
-    write(source, start, end, position) {
-      const written = file.write(source, start, end, position);
+      monitor.trackBlocking("a read", path, () => file.readNow(buffer, length, position)),
+    write(source, start, end, position, mayBlock) {
+      const write = () => file.write(source, start, end, position, mayBlock);
+      const allowanceMs = (end - start) / bytesPerMs;
+      const written = mayBlock
+        ? monitor.trackBlocking("a write", path, write, allowanceMs)
+        : monitor.track("a write", path, write(), allowanceMs);
       if (isDurable) written.then(monitor.onSynced, ignore);
       else unsyncedBytes += end - start;
-      return monitor.track("a write", path, written, (end - start) / bytesPerMs);
+      return written;
     },
     datasync() {
       const allowanceMs = unsyncedBytes / bytesPerMs;

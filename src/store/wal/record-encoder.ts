@@ -44,6 +44,8 @@ export class RecordEncoder {
   #frameAt = 0;
   #crcAt = 0;
   #dataAt = 0;
+  /** Almost every write repeats the vote, and encoding a bigint is slow. */
+  #vote = encodedId(0n);
 
   constructor() {
     this.#buffer = Buffer.alloc(initialBytes);
@@ -103,13 +105,15 @@ export class RecordEncoder {
   }
 
   hardState(state: WalHardState): void {
-    const size = 3 + varintSize(state.term) + varintSizeBig(state.vote) + varintSize(state.commit);
+    if (state.vote !== this.#vote.id) this.#vote = encodedId(state.vote);
+    const vote = this.#vote.bytes;
+    const size = 3 + varintSize(state.term) + vote.length + varintSize(state.commit);
     let at = this.#begin(RecordType.hardState, size);
     const buffer = this.#buffer;
     buffer[at++] = 0x08;
     at = writeVarint(buffer, at, state.term);
     buffer[at++] = 0x10;
-    at = writeVarintBig(buffer, at, state.vote);
+    at = copyBytes(vote, 0, vote.length, buffer, at);
     buffer[at++] = 0x18;
     at = writeVarint(buffer, at, state.commit);
     this.#finish(at);
@@ -220,6 +224,12 @@ export class RecordEncoder {
     this.#buffer = Buffer.allocUnsafeSlow(size);
     this.#view = viewOf(this.#buffer);
   }
+}
+
+function encodedId(id: bigint): { readonly id: bigint; readonly bytes: Buffer } {
+  const bytes = Buffer.alloc(varintSizeBig(id));
+  writeVarintBig(bytes, 0, id);
+  return { id, bytes };
 }
 
 /**

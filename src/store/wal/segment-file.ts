@@ -136,10 +136,14 @@ export class SegmentFile {
    * Durably writes source[0, length) at `position`. The caller must first await `ensure(position +
    * length)`.
    */
-  write(source: Uint8Array, length: number, position: number): Promise<void> {
+  write(source: Uint8Array, length: number, position: number, mayBlock = false): Promise<void> {
     assert(position + length <= this.#zeroedTo, "records must be written to preallocated space");
     this.#neededTo = position + length;
-    return this.#file.write(source, 0, length, position);
+    if (!mayBlock) return this.#file.write(source, 0, length, position);
+    // Messages to peers and replies leave first, and a series of writes cannot starve the event loop.
+    return new Promise((resolve, reject) =>
+      setImmediate(() => this.#file.write(source, 0, length, position, true).then(resolve, reject)),
+    );
   }
 
   /** Removes a failed or torn write at [from, to). Only zeros may follow it. */

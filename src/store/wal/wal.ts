@@ -41,6 +41,8 @@ export interface WalOptions {
   readonly segmentBytes?: number | undefined;
   /** Minimum number of segments that `release` keeps. Defaults to 1, and 0 keeps all segments. */
   readonly maxWals?: number | undefined;
+  /** Appends on the main thread instead of in the thread pool. */
+  readonly hasBlockingWrites?: boolean | undefined;
 }
 
 export interface WalDependencies {
@@ -80,6 +82,7 @@ export class Wal {
   readonly #folder: string;
   readonly #segmentBytes: number;
   readonly #maxWals: number;
+  readonly #mayBlock: boolean;
   readonly #metadata: WalMetadata;
   readonly #segments: SegmentName[];
   readonly #probe: SpaceProbe;
@@ -113,6 +116,7 @@ export class Wal {
     this.#folder = options.folder;
     this.#segmentBytes = options.segmentBytes ?? defaultSegmentBytes;
     this.#maxWals = options.maxWals ?? 1;
+    this.#mayBlock = options.hasBlockingWrites ?? false;
     this.#probe = new SpaceProbe(options.folder, dependencies.disk);
     this.#spare = new SpareSegment(options.folder, dependencies.disk);
     this.#metadata = metadata;
@@ -398,13 +402,13 @@ export class Wal {
   #writeToTail(records: RecordEncoder, end: number): Promise<void> {
     const hasFailpoint = (failpoints.walBeforeSync ?? failpoints.walAfterSync) !== undefined;
     if (hasFailpoint || this.#tail.zeroedTo < end) return this.#writeToTailInSteps(records, end);
-    return this.#tail.write(records.buffer, records.length, this.#position);
+    return this.#tail.write(records.buffer, records.length, this.#position, this.#mayBlock);
   }
 
   async #writeToTailInSteps(records: RecordEncoder, end: number): Promise<void> {
     if (this.#tail.zeroedTo < end) await this.#tail.ensure(end);
     if (failpoints.walBeforeSync !== undefined) await failpoints.walBeforeSync.reach();
-    await this.#tail.write(records.buffer, records.length, this.#position);
+    await this.#tail.write(records.buffer, records.length, this.#position, this.#mayBlock);
     if (failpoints.walAfterSync !== undefined) await failpoints.walAfterSync.reach();
   }
 

@@ -148,6 +148,11 @@ export const memberFlags = {
     5,
     "Number of WAL segments to keep. Segments that are still needed are never deleted. 0 keeps all.",
   ),
+  hasBlockingWrites: boolean(
+    "blocking-wal-writes",
+    false,
+    "Append to the WAL on the main thread. A lone write is then faster and just as durable, but the whole process waits for each sync, and a hung disk freezes it. Portal only.",
+  ),
   quotaBytes: converted(
     number(
       "quota-backend-bytes",

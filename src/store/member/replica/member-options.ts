@@ -78,6 +78,8 @@ export interface MemberOptions
    * Defaults to the WAL's own default.
    */
   readonly maxWals?: number;
+  /** Appends to the WAL on the main thread. A hung disk then freezes the process. */
+  readonly hasBlockingWrites?: boolean;
 }
 
 /** The ids that a transport needs to identify its member to peers. */

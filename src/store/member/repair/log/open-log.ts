@@ -20,7 +20,7 @@ import { type RepairLogOptions, removeBroken, repairLog } from "./repair-log.ts"
 export interface OpenLogOptions
   extends RepairLogOptions,
     LogReporterOptions,
-    Pick<MemberOptions, "walSegmentBytes" | "maxWals"> {
+    Pick<MemberOptions, "walSegmentBytes" | "maxWals" | "hasBlockingWrites"> {
   /** Rejects if the log cannot be read from the start only because the database is outdated. */
   readonly checkDatabase?: () => Promise<void>;
 }
@@ -42,7 +42,7 @@ export interface OpenedLog {
 export async function createGuardedLog(
   folder: string,
   metadata: WalMetadata,
-  { walSegmentBytes: segmentBytes, maxWals }: OpenLogOptions,
+  { walSegmentBytes: segmentBytes, maxWals, hasBlockingWrites }: OpenLogOptions,
   dependencies: OpenLogDependencies,
 ): Promise<GuardedLog> {
   const { disk, clock } = dependencies;
@@ -50,7 +50,7 @@ export async function createGuardedLog(
   // The terms of a new cluster must not be confused with those of an earlier one.
   if (await disk.exists(folder)) await writeAbsences(disk, folder, noAbsences);
   const wal = await Wal.create(
-    { folder, ...metadata, segmentBytes, maxWals },
+    { folder, ...metadata, segmentBytes, maxWals, hasBlockingWrites },
     forWal(dependencies),
   );
   const log = new GuardedLog({ folder, metadata, hardState: undefined }, { disk, clock, wal });
@@ -88,8 +88,12 @@ export async function openLog(
     const callbacks = reporter.onDoubt(facts.cause);
     doubt = { ...facts, ...callbacks, remnants, acceptsLoss: options.acceptsLogLoss };
   }
-  const { walSegmentBytes: segmentBytes, maxWals } = options;
-  const wal = await Wal.resume({ folder, segmentBytes, maxWals }, forWal(dependencies), contents);
+  const { walSegmentBytes: segmentBytes, maxWals, hasBlockingWrites } = options;
+  const wal = await Wal.resume(
+    { folder, segmentBytes, maxWals, hasBlockingWrites },
+    forWal(dependencies),
+    contents,
+  );
   const hardState = term === 0 ? written : { term, vote, commit: written?.commit ?? 0 };
   const log = new GuardedLog(
     { folder, metadata: { nodeId, clusterId }, hardState, doubt },
