@@ -1,6 +1,6 @@
 // An allocation-free view of the most common transactions, such as those of Kubernetes or a bulk
 // load. A flat transaction compares only the version or revisions of single keys, and only puts,
-// gets or deletes single keys without options.
+// gets or deletes single keys. The only options are a put's `lease` or `ignoreLease`.
 //
 // Invariant: whenever this view accepts a request, the generated decoder reads the same request
 // from those bytes.
@@ -35,6 +35,7 @@ export class FlatOperation {
   valueStart = 0;
   valueEnd = 0;
   lease = 0n;
+  ignoreLease = false;
 }
 
 /** A list whose items are reused for the next request. */
@@ -62,7 +63,7 @@ export class FlatList<Item> {
 const TxnTag = { compare: 0x0a, success: 0x12, failure: 0x1a } as const;
 const CompareTag = { result: 0x08, target: 0x10, key: 0x1a, version: 0x20, mod: 0x30 } as const;
 const OperationTag = { get: 0x0a, put: 0x12, delete: 0x1a } as const;
-const PutTag = { key: 0x0a, value: 0x12, lease: 0x18 } as const;
+const PutTag = { key: 0x0a, value: 0x12, lease: 0x18, ignoreLease: 0x30 } as const;
 const none = new Uint8Array(0);
 
 /** A parsed flat transaction, valid until the next `read`. None of its keys is empty. */
@@ -138,6 +139,7 @@ function readOperation(
   else return false;
   operation.keyStart = operation.keyEnd = operation.valueStart = operation.valueEnd = 0;
   operation.lease = 0n;
+  operation.ignoreLease = false;
   for (reader.reset(reader.source, reader.valueStart, end); reader.position < end; ) {
     const tag = nextTag(reader);
     // The key has the same tag in all three request types.
@@ -147,8 +149,10 @@ function readOperation(
       operation.valueStart = reader.valueStart;
       operation.valueEnd = reader.valueEnd;
     } else if (tag === PutTag.lease) operation.lease = reader.int64Big();
+    else if (tag === PutTag.ignoreLease) operation.ignoreLease = reader.bool();
     else return false;
   }
+  if (operation.ignoreLease && operation.lease !== 0n) return false;
   return operation.keyEnd > operation.keyStart;
 }
 

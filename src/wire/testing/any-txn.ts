@@ -45,7 +45,8 @@ function anyOperation(random: Random): RequestOp {
   if (random.chance(0.6)) {
     const value = { key, value: random.bytes(random.below(4)), lease: random.pick([0n, 0n, 1n]) };
     const odd = random.pick([{ prevKv: true }, { ignoreValue: true }, { lease: 2n }]);
-    const request = { $case: "requestPut", value: { ...value, ...(isOdd && odd) } } as const;
+    const options = isOdd ? odd : { ignoreLease: random.chance(0.1) };
+    const request = { $case: "requestPut", value: { ...value, ...options } } as const;
     return RequestOp.fromPartial({ request });
   }
   if (random.chance(0.05))

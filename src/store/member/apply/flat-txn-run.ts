@@ -30,16 +30,21 @@ export function runFlatTxn(
   for (let i = 0; succeeded && i < compares.length; i++)
     succeeded = holds(compares.at(i), source, txn);
   const operations = succeeded ? request.success : request.failure;
+  let keptLease: bigint | undefined;
   for (let i = 0; i < operations.length; i++) {
-    const { kind, lease } = operations.at(i);
+    const { kind, keyStart, keyEnd, lease, ignoreLease } = operations.at(i);
     if (kind === "get" || (lease !== 0n && !lessor.has(lease))) return undefined;
+    if (!ignoreLease) continue;
+    keptLease = txn.meta(source.latin1Slice(keyStart, keyEnd))?.lease;
+    // Another operation could change the key first.
+    if (keptLease === undefined || operations.length > 1) return undefined;
   }
   const responses = new Array<OperationResult>(operations.length);
   for (let i = 0; i < operations.length; i++) {
     const { kind, keyStart, keyEnd, valueStart, valueEnd, lease } = operations.at(i);
     const key = source.latin1Slice(keyStart, keyEnd);
     if (kind === "put") {
-      txn.putRange(key, source, valueStart, valueEnd, lease, false);
+      txn.putRange(key, source, valueStart, valueEnd, keptLease ?? lease, false);
       responses[i] = { kind, revision: txn.revision, previous: undefined };
     } else {
       const deleted = txn.deleteKey(key);
