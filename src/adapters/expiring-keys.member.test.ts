@@ -31,13 +31,13 @@ function lossyClient() {
   };
   const kv: typeof real.kv = {
     ...real.kv,
+    range: (...values) => real.kv.range(...values).finally(() => txns.reads++),
     put: (...values) => real.kv.put(...values).then(lose),
     deleteRange: (...values) => real.kv.deleteRange(...values).then(lose),
     txn: async (...values) => {
       const response = await real.kv.txn(...values);
-      if (!values[0].compare?.length) txns.reads++;
-      else if (!response.succeeded) txns.conflicts++;
-      else return lose(response);
+      if (response.succeeded) return lose(response);
+      txns.conflicts++;
       return response;
     },
   };
@@ -111,12 +111,13 @@ test("the rate limiter skips its reads only while no other process counts its ke
   const other = new PortalRateLimitStore(portal.client, "guess");
   for (const store of [limits, other]) store.init({ windowMs: 600_000 });
   for (let hits = 1; hits <= 30; hits++) await limits.increment("ann");
-  expect(txns).toEqual({ reads: 9, conflicts: 0 });
+  // One of the reads looks for an earlier process's lease.
+  expect(txns).toEqual({ reads: 10, conflicts: 0 });
   for (let totalHits = 32; totalHits <= 50; totalHits += 2) {
     await other.increment("ann");
     expect(await limits.increment("ann")).toMatchObject({ totalHits });
   }
-  expect(txns).toEqual({ reads: 18, conflicts: 1 });
+  expect(txns).toEqual({ reads: 19, conflicts: 1 });
 });
 
 test("a wrong guess changes no result, even if the update writes nothing", async () => {
@@ -146,4 +147,19 @@ test("a listing continues after a compaction, and skips values that no adapter w
     if (found.push(name) === 1) await client.kv.compact((await client.put("other", "")).revision);
   }
   expect(found).toEqual(names);
+});
+
+test("an update keeps the lease only while the expiry stays the same", async () => {
+  const keys = new ExpiringKeys(portal.client, "leases/");
+  const write = async (expiresAtMs: number, ttlMs: number) => {
+    await keys.update("k", ttlMs, () => ({ value: String(ttlMs), expiresAtMs }));
+    return (await portal.client.get("leases/k"))?.lease;
+  };
+  const endMs = Date.now() + 600_000;
+  // An imported key may lack its lease.
+  await portal.client.put("leases/k", `${endMs} 0`);
+  const first = await write(endMs, 600_000);
+  expect(first).not.toBe(0n);
+  expect(await write(endMs, 1_200_000)).toBe(first);
+  expect([0n, first]).not.toContain(await write(endMs + 1, 1_200_000));
 });

@@ -8,7 +8,7 @@
 // No write here is `repeatable`. If a member fails before it replies, an update of an existing key
 // continues on another member, because its comparison defeats the first copy. Any other write fails.
 
-import { asBuffer } from "../base/bytes.ts";
+import { asBuffer, sharedBytes } from "../base/bytes.ts";
 import { insteadOf, type OptionKinds } from "../base/options/option-rules.ts";
 import { ttlKind } from "../base/options/ttl.ts";
 import { type Bytes, toBytes } from "../client/bytes.ts";
@@ -78,6 +78,7 @@ export class ExpiringKeys {
         sharesLease: true,
         guess: guess?.pair && [guess.pair],
         mayApplyTwice,
+        keepsLease: haveSameExpiry,
       });
       return unpack(current, 0);
     } catch (error) {
@@ -144,6 +145,12 @@ export function adapterRules<Options extends object>(kinds: OptionKinds<Options>
 
 function leaseMsOf(ttlMs: number): number {
   return ttlMs > maxLeaseMs ? Number.POSITIVE_INFINITY : ttlMs;
+}
+
+/** Moving a key to another lease costs the store about as much as writing it. */
+function haveSameExpiry(before: Uint8Array, after: Uint8Array): boolean {
+  const headerBytes = after.indexOf(0x20) + 1;
+  return sharedBytes(before, 0, after, 0, headerBytes) === headerBytes;
 }
 
 function pack({ value, expiresAtMs }: Item<Bytes>): Bytes {

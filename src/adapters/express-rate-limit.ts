@@ -1,7 +1,7 @@
 // The entry point `portal-kv/express-rate-limit`, a store for express-rate-limit.
 //
-// A key holds the hits of its current window, and expires when the window ends. Every hit gives it a
-// lease of a whole window. A lease that was set only at the key's creation would be too short: a
+// A key holds the hits of its current window, and expires when the window ends. The first hit of each
+// window gives it a new lease. A lease that was set only at the key's creation would be too short: a
 // new window can begin in a key whose lease has not ended yet, and would then lose its hits.
 //
 // An update reads the key and then writes it. While no other process counts the same keys, the store

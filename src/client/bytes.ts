@@ -29,6 +29,14 @@ export function toBytes(input: Bytes): Uint8Array {
   throw invalidArgument(text);
 }
 
+/**
+ * Like `toBytes`, for bytes that are only sent. They may lie in Node's shared pool, which is several
+ * times cheaper than memory of their own.
+ */
+export function toRequestBytes(input: Bytes): Uint8Array {
+  return typeof input === "string" && isWellFormed(input) ? Buffer.from(input) : toBytes(input);
+}
+
 /** V8 keeps arrays of up to 64 bytes on its heap, whereas TextEncoder always allocates outside it. */
 function encodeShortAscii(text: string): Uint8Array | undefined {
   if (text.length > 64) return undefined;

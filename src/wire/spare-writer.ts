@@ -3,6 +3,7 @@
 // stream. Here the writer is kept, and its bytes are copied into Node's buffer pool.
 
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { copyRange } from "../base/bytes.ts";
 
 /**
  * The private fields of a BinaryWriter. The package's version is pinned, and a test checks these
@@ -46,7 +47,7 @@ export class SpareWriter {
 
 function takeBytes(state: WriterState): Buffer {
   const bytes = Buffer.allocUnsafe(state.pos);
-  bytes.set(state.buffer.subarray(0, state.pos));
+  copyRange(state.buffer, 0, state.pos, bytes, 0);
   state.pos = 0;
   return bytes;
 }

@@ -45,7 +45,8 @@ const maxQuietWrites = 8;
  * The causes that can hold up a write. New reads of its keys pass it meanwhile, because the
  * function or the schema may be waiting for them. A silent member may never answer.
  */
-type Delay = "function" | "schema" | "member";
+const causes = ["function", "schema", "member"] as const;
+type Delay = (typeof causes)[number];
 
 interface Flight {
   unanswered: number;
@@ -64,6 +65,7 @@ export class Turn {
   readonly later: Turn[] = [];
   /** A finished turn is cleared once the earlier writes are, since its call may give up before them. */
   state: "waiting" | "sent" | "finished" | "cleared" = "waiting";
+  readonly delays = { function: 0, schema: 0, member: 0 };
   unclearedWrites = 0;
   /** The number of unfinished calls that share the turn. */
   calls = 0;
@@ -97,6 +99,11 @@ export class CallOrder {
   readonly #retries = new Set<Turn>();
   /** The stalled turns and those that wait for them. They rejoin the line when no stall is left. */
   readonly #aside = new Set<Turn>();
+  /**
+   * The only unfinished call, which is in no lane. A program that awaits each call needs no lanes, so a
+   * turn joins them only when a second call is made.
+   */
+  #lone: Turn | undefined;
   #stalls = 0;
   #calls = 0;
 
@@ -107,25 +114,12 @@ export class CallOrder {
 
   /** Takes a place behind the conflicting calls. The caller must `finish` the turn. */
   enter(access: Access): Turn {
-    const { kind, reads = [], writes = [] } = access;
+    this.#indexLone();
     const turn = new Turn(access, this.#admit());
-    turn.earlier = this.#conflictsOf(access);
-    for (const keys of writes) turn.written.push(this.#lanes.join(keys));
-    // A range can take long to read, so its reader does not delay later writes.
-    for (const keys of reads) if (!keys.rangeEnd?.length) turn.read.push(this.#lanes.join(keys));
-    for (const other of turn.earlier) {
-      other.later.push(turn);
-      other.hasLaterWrite ||= writes.length > 0;
-      if (areWrites(turn, other)) turn.unclearedWrites++;
-      if (this.#aside.has(other)) this.#aside.add(turn);
-    }
-    for (const lane of turn.read) lane.reads.add(turn);
-    for (const lane of turn.written) {
-      if (lane.reads.size > 0) lane.reads.clear();
-      lane.lastWrite = turn;
-    }
+    if (this.#calls === 0) this.#lone = turn;
+    else this.#joinLanes(turn);
     this.#count(turn, 1);
-    if (kind === "write") this.#line.set(turn.position, turn);
+    if (access.kind === "write") this.#line.set(turn.position, turn);
     this.#advance();
     return turn;
   }
@@ -135,6 +129,7 @@ export class CallOrder {
    * of a busy key do so only once the turn is ready, since they would otherwise never get theirs.
    */
   share(turn: Turn): boolean {
+    this.#indexLone();
     const passesReads = () => turn.written.every(isBusy) && !this.isReady(turn);
     if (turn.hasLaterWrite || (turn.later.length > 0 && !passesReads())) return false;
     this.#admit();
@@ -144,6 +139,7 @@ export class CallOrder {
 
   /** Reports whether the call may send a request now. */
   isReady(turn: Turn): boolean {
+    if (turn === this.#lone) return true;
     const { earlier } = turn;
     const isInLine = turn.access.kind === "write" && this.#keepsLine && !this.#aside.has(turn);
     if (isInLine && turn.position !== this.#head) return false;
@@ -203,6 +199,11 @@ export class CallOrder {
     this.#line.delete(position);
     this.#land(turn, "finished");
     this.#wake(turn);
+    if (turn === this.#lone) {
+      this.#lone = undefined;
+      turn.state = "cleared";
+      return;
+    }
     const cleared = turn.unclearedWrites === 0 ? [turn] : [];
     for (const one of cleared) {
       one.state = "cleared";
@@ -219,13 +220,18 @@ export class CallOrder {
   }
 
   /** Reports that a write is held up, until the returned function is called. */
-  delay({ written }: Turn, cause: Delay): () => void {
-    for (const lane of written) lane.delays[cause]++;
-    return () => written.forEach((lane) => void lane.delays[cause]--);
+  delay({ written, delays }: Turn, cause: Delay): () => void {
+    const add = (step: number) => {
+      delays[cause] += step;
+      for (const lane of written) lane.delays[cause] += step;
+    };
+    add(1);
+    return () => add(-1);
   }
 
   /** Lets the line pass a turn and those that wait for it, until the returned function is called. */
   stall(turn: Turn): () => void {
+    this.#indexLone();
     const turns = turn.state === "cleared" ? [] : [turn];
     this.#stalls++;
     for (const one of turns) {
@@ -241,6 +247,36 @@ export class CallOrder {
       this.#aside.clear();
       this.#advance();
     };
+  }
+
+  #joinLanes(turn: Turn): void {
+    const { reads = [], writes = [] } = turn.access;
+    turn.earlier = this.#conflictsOf(turn.access);
+    for (const keys of writes) turn.written.push(this.#lanes.join(keys));
+    // A range can take long to read, so its reader does not delay later writes.
+    for (const keys of reads) if (!keys.rangeEnd?.length) turn.read.push(this.#lanes.join(keys));
+    for (const other of turn.earlier) {
+      other.later.push(turn);
+      other.hasLaterWrite ||= writes.length > 0;
+      if (areWrites(turn, other)) turn.unclearedWrites++;
+      if (this.#aside.has(other)) this.#aside.add(turn);
+    }
+    for (const lane of turn.read) lane.reads.add(turn);
+    for (const lane of turn.written) {
+      if (lane.reads.size > 0) lane.reads.clear();
+      lane.lastWrite = turn;
+    }
+  }
+
+  #indexLone(): void {
+    const turn = this.#lone;
+    if (turn === undefined) return;
+    this.#lone = undefined;
+    this.#count(turn, -1);
+    this.#joinLanes(turn);
+    this.#count(turn, 1);
+    for (const lane of turn.written)
+      for (const cause of causes) lane.delays[cause] += turn.delays[cause];
   }
 
   #conflictsOf({ kind, reads = [], writes = [], heldSince, followsChecks }: Access): Turn[] {

@@ -22,7 +22,7 @@ export function isInterim(revision: unknown): boolean {
 
 /** Rounds an interim revision for a request, by default to the shared write. */
 export function toWhole(revision: number | undefined, round = Math.ceil): number {
-  return isInterim(revision) ? round(Number(revision)) : (revision ?? 0);
+  return revision && isInterim(revision) ? round(Number(revision)) : (revision ?? 0);
 }
 
 export const revisionKind: OptionKind = {

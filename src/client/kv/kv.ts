@@ -6,7 +6,7 @@ import { withoutIndex } from "../../base/options/ttl.ts";
 import type { DeepPartial, RangeRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
-import type { Turn } from "../connection/call-order.ts";
+import type { Access, Turn } from "../connection/call-order.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
 import { hasReason, invalidArgument } from "../errors.ts";
 import { compare } from "./compare.ts";
@@ -65,8 +65,8 @@ export class Kv {
   }
 
   /** Reads one key. Resolves to undefined if the key does not exist. */
-  async get(key: Bytes, options: ReadOptions = {}): Promise<KeyValue | undefined> {
-    return (await this.getAll(key, options)).kvs[0];
+  get(key: Bytes, options: ReadOptions = {}): Promise<KeyValue | undefined> {
+    return this.#get(key, options, false);
   }
 
   /**
@@ -86,7 +86,7 @@ export class Kv {
     // A forgotten `await` must fail like any other value that is not bytes.
     if (value instanceof Promise) toBytes(value);
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
-    return this.putRevised(key, value, withoutIndex(options, arguments[3]));
+    return await this.putRevised(key, value, withoutIndex(options, arguments[3]));
   }
 
   /**
@@ -102,6 +102,12 @@ export class Kv {
     const { caller, ttlLeases } = this.#shared;
     const checked = value instanceof Promise && markHandled(value);
     const request = preparePut(key, checked ? "" : (value as Bytes), options)(this.#keyspace);
+    if (!checked && !revise && !request.expiry) {
+      const response = await caller.inOrder({ kind: "write", writes: [request] }, (turn) =>
+        caller.write(this.#stubs.put, request, options, putRules, turn),
+      );
+      return putResult(response, this.#keyspace);
+    }
     const remaining = caller.shareTimeLimit(putRules.read(options));
     const access = { kind: revise ? "update" : "write", writes: [request] } as const;
     return caller.inOrder(access, async (turn) => {
@@ -118,8 +124,7 @@ export class Kv {
       const { expiry } = request;
       return ttlLeases.attach(expiry ? [expiry] : [], remaining, async (idOf) => {
         if (expiry) request.lease = idOf(expiry);
-        const limits = expiry || checked ? remaining() : options;
-        const response = await caller.write(this.#stubs.put, request, limits, putRules, turn);
+        const response = await caller.write(this.#stubs.put, request, remaining(), putRules, turn);
         return putResult(response, this.#keyspace);
       });
     });
@@ -137,8 +142,8 @@ export class Kv {
   }
 
   /** @internal Like `get`, but it also waits for the earlier puts that a schema is still checking. */
-  async getAfterChecks(key: Bytes, options: ReadOptions = {}): Promise<KeyValue | undefined> {
-    return (await this.#range(key, options, true)).kvs[0];
+  getAfterChecks(key: Bytes, options: ReadOptions = {}): Promise<KeyValue | undefined> {
+    return this.#get(key, options, true);
   }
 
   /**
@@ -157,8 +162,8 @@ export class Kv {
   ): Promise<UpdateResult<KeyValue | undefined>> {
     const changeOne: MultiUpdater<KeyValue, Bytes> = ([kv]) =>
       whenResolved(updater(kv), (change) => [change]);
-    const result = await this.updateAll([key], changeOne, options);
-    return { ...result, current: result.current[0] };
+    const { changed, current, revision } = await this.updateAll([key], changeOne, options);
+    return { changed, current: current[0], revision };
   }
 
   /** Like `update`, for several keys. It writes in one transaction, and only if none has changed. */
@@ -247,20 +252,40 @@ export class Kv {
     return headerOf(response);
   }
 
+  /** This is the most frequent call, so it builds no `RangeResult` and no further promises. */
+  async #get(
+    key: Bytes,
+    options: ReadOptions,
+    followsChecks: boolean,
+  ): Promise<KeyValue | undefined> {
+    const caller = this.#caller;
+    const request = rangeRequest(this.#keyspace.range(toWireRange(key)), options);
+    const turn = caller.order.enter(accessOf(request, followsChecks));
+    try {
+      const { kvs } = await caller.read(this.#stubs.range, request, options, rangeRules, turn);
+      return kvs[0] && this.#keyspace.keyValue(kvs[0]);
+    } finally {
+      caller.order.finish(turn);
+    }
+  }
+
   async #range(
     selector: KeySelector,
     options: RangeOptions & { readonly countOnly?: boolean },
-    followsChecks = false,
   ): Promise<RangeResult> {
     const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
-    return rangeResult(await this.#read(request, options, followsChecks), this.#keyspace);
+    return rangeResult(await this.#read(request, options), this.#keyspace);
   }
 
-  #read(request: DeepPartial<RangeRequest>, options: CallOptions, followsChecks = false) {
-    // A read that asks for past or possibly stale data does not wait for earlier writes.
-    const reads = request.revision || request.serializable ? [] : [request];
-    return this.#caller.inOrder({ kind: "read", reads, followsChecks }, (turn) =>
+  #read(request: DeepPartial<RangeRequest>, options: CallOptions) {
+    return this.#caller.inOrder(accessOf(request, false), (turn) =>
       this.#caller.read(this.#stubs.range, request, options, rangeRules, turn),
     );
   }
+}
+
+function accessOf(request: DeepPartial<RangeRequest>, followsChecks: boolean): Access {
+  // A read that asks for past or possibly stale data does not wait for earlier writes.
+  const reads = request.revision || request.serializable ? [] : [request];
+  return { kind: "read", reads, followsChecks };
 }

@@ -14,14 +14,23 @@
 // own and would appear in the application's ranges and watches.
 
 import { StatusError } from "../../base/status.ts";
+import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
+import {
+  type Compare,
+  Compare_CompareResult as CompareResult,
+  Compare_CompareTarget as CompareTarget,
+  type DeepPartial,
+  type RequestOp,
+  type TxnResponse,
+} from "../../wire/generated/rpc.ts";
 import { toText } from "../bytes.ts";
-import type { CallOptions } from "../call-options.ts";
+import { type CallOptions, callRules } from "../call-options.ts";
 import type { Turn } from "../connection/call-order.ts";
+import type { Caller } from "../connection/caller.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, toPortalError } from "../errors.ts";
-import { type Comparison, compare } from "./compare.ts";
 import type { KeyValue } from "./key-value.ts";
-import { op } from "./operation.ts";
-import type { Txn } from "./txn.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { responseBody } from "./operation.ts";
 
 export type Pairs = readonly (KeyValue | undefined)[];
 
@@ -41,58 +50,127 @@ export interface SwapResult {
   readonly found?: Pairs;
 }
 
+export interface SwapDependencies {
+  readonly caller: Caller;
+  readonly keyspace: Keyspace;
+  readonly turn: Turn;
+}
+
+/** Reads the keys at one revision. One key needs no transaction, which would cost both sides more. */
+export async function readPairs(
+  keys: readonly Uint8Array[],
+  options: CallOptions,
+  { caller, keyspace }: SwapDependencies,
+): Promise<Required<SwapResult>> {
+  const { range, txn } = caller.transport.kv;
+  if (keys[0] && keys.length === 1) {
+    const { kvs, header } = await caller.read(range, { key: keyspace.key(keys[0]) }, options);
+    return { revision: header?.revision ?? 0, found: [kvs[0] && keyspace.keyValue(kvs[0])] };
+  }
+  const success = keys.map((key) => getOf(keyspace.key(key)));
+  const response = await caller.read(txn, { success }, options);
+  return { revision: response.header?.revision ?? 0, found: pairsOf(response, keyspace) };
+}
+
 /** Commits `steps`. `doubt` counts the copies of a write that may take or have taken effect. */
 export async function swap(
-  txn: Txn,
   steps: readonly Step[],
   options: CallOptions,
-  turn: Turn,
   doubt: { copies: number },
+  dependencies: SwapDependencies,
 ): Promise<SwapResult> {
+  const { caller, keyspace, turn } = dependencies;
   const writes = steps.filter(({ before, after }) => after !== before);
-  const operations = writes.map(({ key, before, after, lease }) =>
-    after
-      ? op.put(key, after.value, lease === undefined ? { ignoreLease: Boolean(before) } : { lease })
-      : op.delete(key),
-  );
   const names = () => namesOf(writes.map(({ key }) => key));
-  const result = await txn
-    .when(...steps.map(comparisonOf))
-    .do(...operations)
-    .otherwise(...steps.map(({ key }) => op.get(key)))
-    .commitInTurn({ ...options, repeatable: writes.some(({ before }) => before) }, turn, (sent) => {
-      if (writes.length === 0) return;
-      doubt.copies++;
-      sent.then(
-        ({ succeeded }) => {
-          if (!succeeded) doubt.copies--;
-        },
-        (error: StatusError) => {
-          // etcd applies the write that exhausts its quota, and then reports this error.
-          if (isFinalFailure(error) && !hasReason(toPortalError(error), "noSpace")) doubt.copies--;
-        },
-      );
-    })
-    .catch(async (error: unknown) => {
-      const isRefused = doubt.copies === 1 && hasReason(error, "noSpace");
-      if (isRefused && (await isUnchanged(txn, writes, options))) doubt.copies = 0;
-      if (doubt.copies === 0 || !(error instanceof StatusError)) throw error;
-      throw new OutcomeUnknownError(names(), error);
-    });
-  if (result.succeeded) return { revision: result.revision };
-  if (doubt.copies === 0 || steps.some((step, at) => wasOvertaken(step, result.results[at])))
-    return { revision: result.revision, found: result.results };
+  const request = requestOf(steps, keyspace);
+  const send = (rpc: RpcCallOptions) => {
+    const sent = caller.transport.kv.txn(request, rpc);
+    if (writes.length > 0) countCopy(sent, doubt);
+    return sent;
+  };
+  const limits = { ...options, repeatable: writes.some(({ before }) => before) };
+  let response: TxnResponse;
+  try {
+    response = await caller.unary(
+      send,
+      writes.length > 0 ? "write" : "read",
+      limits,
+      callRules,
+      turn,
+    );
+  } catch (error) {
+    const isRefused = doubt.copies === 1 && hasReason(error, "noSpace");
+    if (isRefused && (await isUnchanged(writes, options, dependencies))) doubt.copies = 0;
+    if (doubt.copies === 0 || !(error instanceof StatusError)) throw error;
+    throw new OutcomeUnknownError(names(), error);
+  }
+  const revision = response.header?.revision ?? 0;
+  if (response.succeeded) return { revision };
+  const found = pairsOf(response, keyspace);
+  if (doubt.copies === 0 || steps.some((step, at) => wasOvertaken(step, found[at])))
+    return { revision, found };
   throw new OutcomeUnknownError(names());
 }
 
-/** Resolves to true if the keys are certainly as they were read. */
-function isUnchanged(txn: Txn, steps: readonly Step[], options: CallOptions): Promise<boolean> {
-  const result = txn.when(...steps.map(comparisonOf)).commitInTurn(options);
-  return result.then(({ succeeded }) => succeeded).catch(() => false);
+/** Counts a request until its outcome shows that it has not been applied. */
+function countCopy(sent: Promise<TxnResponse>, doubt: { copies: number }): void {
+  doubt.copies++;
+  sent.then(
+    ({ succeeded }) => {
+      if (!succeeded) doubt.copies--;
+    },
+    (error: StatusError) => {
+      // etcd applies the write that exhausts its quota, and then reports this error.
+      if (isFinalFailure(error) && !hasReason(toPortalError(error), "noSpace")) doubt.copies--;
+    },
+  );
 }
 
-function comparisonOf({ key, before }: Step): Comparison {
-  return compare.modRevision(key, "=", before?.modRevision ?? 0);
+/** Resolves to true if the keys are certainly as they were read. */
+function isUnchanged(
+  steps: readonly Step[],
+  options: CallOptions,
+  { caller, keyspace }: SwapDependencies,
+): Promise<boolean> {
+  const { compare } = requestOf(steps, keyspace);
+  const response = caller.read(caller.transport.kv.txn, { compare }, options);
+  return response.then(({ succeeded }) => succeeded).catch(() => false);
+}
+
+/** `Txn` would validate and copy the keys and values again, and build results that are never read. */
+function requestOf(steps: readonly Step[], keyspace: Keyspace) {
+  const compare: DeepPartial<Compare>[] = [];
+  const success: DeepPartial<RequestOp>[] = [];
+  const failure: DeepPartial<RequestOp>[] = [];
+  for (const step of steps) {
+    const key = keyspace.key(step.key);
+    const targetUnion = {
+      $case: "modRevision",
+      value: BigInt(step.before?.modRevision ?? 0),
+    } as const;
+    compare.push({ key, result: CompareResult.EQUAL, target: CompareTarget.MOD, targetUnion });
+    if (step.after !== step.before) success.push(writeOf(key, step));
+    failure.push(getOf(key));
+  }
+  return { compare, success, failure };
+}
+
+function writeOf(key: Uint8Array, { before, after, lease }: Step): DeepPartial<RequestOp> {
+  if (!after) return { request: { $case: "requestDeleteRange", value: { key } } };
+  const ignoreLease = lease === undefined && before !== undefined;
+  const value = { key, value: after.value, lease: lease ?? 0n, ignoreLease };
+  return { request: { $case: "requestPut", value } };
+}
+
+function getOf(key: Uint8Array): DeepPartial<RequestOp> {
+  return { request: { $case: "requestRange", value: { key } } };
+}
+
+function pairsOf({ responses }: TxnResponse, keyspace: Keyspace): Pairs {
+  return responses.map((response) => {
+    const [kv] = responseBody(response, "responseRange").kvs;
+    return kv && keyspace.keyValue(kv);
+  });
 }
 
 /** Reports whether `now` is the version that directly followed the read, and is not our write. */

@@ -82,15 +82,30 @@ export class TtlLeases {
    * Runs `write` with a lease for each expiry. If a lease turns out to be gone or unusable, it runs
    * `write` once more with new ones. An infinite TTL needs no lease.
    */
-  async attach<Result extends { readonly revision: number }>(
+  attach<Result extends { readonly revision: number }>(
     expiries: readonly Expiry[],
     remaining: TimeLimit,
     write: (idOf: (expiry: Expiry) => bigint) => Promise<Result>,
   ): Promise<Result> {
     const finite = expiries.filter(({ ttlMs }) => Number.isFinite(ttlMs));
     if (finite.length === 0) return write(() => 0n);
+    if (finite.length === 1)
+      return this.#attach(finite, remaining, ([id = 0n]) =>
+        write(({ ttlMs }) => (Number.isFinite(ttlMs) ? id : 0n)),
+      );
     finite.sort((one, other) => one.ttlMs - other.ttlMs);
-    const distinct = [...new Map(finite.map((expiry) => [nameOf(expiry), expiry])).values()];
+    const distinct = new Map(finite.map((expiry) => [nameOf(expiry), expiry]));
+    return this.#attach([...distinct.values()], remaining, (ids) => {
+      const byName = new Map([...distinct.keys()].map((name, at) => [name, ids[at]]));
+      return write((expiry) => byName.get(nameOf(expiry)) ?? 0n);
+    });
+  }
+
+  async #attach<Result extends { readonly revision: number }>(
+    distinct: readonly Expiry[],
+    remaining: TimeLimit,
+    write: (ids: readonly bigint[]) => Promise<Result>,
+  ): Promise<Result> {
     const formerIds = distinct.map(
       (expiry) => this.#isFirstWrite(expiry) && this.#leaseOf(expiry.key, remaining()),
     );
@@ -112,9 +127,8 @@ export class TtlLeases {
         const all = isPending ? this.#caller.waitFor("a lease", options, granted) : granted();
         const ids = await all;
         isGranted = true;
-        const former = await Promise.all(formerIds);
-        const byName = new Map(distinct.map((expiry, at) => [nameOf(expiry), ids[at]]));
-        const result = await write((expiry) => byName.get(nameOf(expiry)) ?? 0n);
+        const former = formerIds.some(Boolean) ? await Promise.all(formerIds) : [];
+        const result = await write(ids);
         for (const [at, grant] of grants.entries()) {
           const { ttlMs } = distinct[at] as Expiry;
           const lostMs = ttlMs - (grant.ttlMs - this.#ageMsOf(grant));

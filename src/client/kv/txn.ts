@@ -40,8 +40,6 @@ export type TxnResult<Success extends Operations, Failure extends Operations> = 
 
 export type TxnDependencies = { readonly caller: Caller; readonly ttlLeases: TtlLeases };
 
-type OnSent = (response: Promise<TxnResponse>) => void;
-
 interface TxnClauses<Success extends Operations, Failure extends Operations> {
   readonly conditions: readonly Comparison[];
   readonly success: Success;
@@ -104,28 +102,16 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     return this.#shared.caller.inOrder(access, (turn) => this.#send(request, options, turn));
   }
 
-  /**
-   * @internal Commits as a step of a call that already has its turn, and passes the outcome of each
-   * request, including retries, to `onSent`.
-   */
-  commitInTurn(options: CallOptions, turn?: Turn, onSent?: OnSent) {
-    return this.#send(this.#request(this.#keyspace), options, turn, onSent);
+  /** @internal Commits as a step of a call that already has its turn. */
+  commitInTurn(options: CallOptions, turn: Turn) {
+    return this.#send(this.#request(this.#keyspace), options, turn);
   }
 
-  async #send(
-    request: DeepPartial<TxnRequest>,
-    options: CallOptions,
-    turn?: Turn,
-    onSent?: OnSent,
-  ) {
+  async #send(request: DeepPartial<TxnRequest>, options: CallOptions, turn: Turn) {
     const { caller, ttlLeases } = this.#shared;
     const { puts } = partsOf(request);
     const rules = puts.some((put) => !put.lease && !put.expiry) ? permanentTxnRules : callRules;
-    const stub: typeof caller.transport.kv.txn = (message, rpc) => {
-      const sent = caller.transport.kv.txn(message, rpc);
-      onSent?.(sent);
-      return sent;
-    };
+    const stub = caller.transport.kv.txn;
     const kind = this.writes ? "write" : "read";
     const send = async (limits: CallOptions) =>
       this.#result(await caller[kind](stub, request, limits, rules, turn), this.#keyspace);

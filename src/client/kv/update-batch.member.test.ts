@@ -172,8 +172,8 @@ describeStores("combined/", (store) => {
     const [read, resume] = [withResolvers(), withResolvers()];
     const client = store.connect(({ kv }) => ({
       kv: {
-        txn: async (request, options) => {
-          const response = await kv.txn(request, options);
+        range: async (request, options) => {
+          const response = await kv.range(request, options);
           read.resolve();
           return resume.promise.then(() => response);
         },

@@ -17,10 +17,16 @@ import { delay } from "../../io/time/delay.ts";
 import type { Turn } from "../connection/call-order.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, PortalError } from "../errors.ts";
 import { isInterim, maxCombined } from "./interim-revisions.ts";
-import { op } from "./operation.ts";
-import { namesOf, type Pairs, type SwapResult, swap } from "./swap.ts";
+import {
+  namesOf,
+  type Pairs,
+  readPairs,
+  type SwapDependencies,
+  type SwapResult,
+  swap,
+} from "./swap.ts";
 import type { Expiry } from "./ttl-leases.ts";
-import type { Txn, TxnDependencies } from "./txn.ts";
+import type { TxnDependencies } from "./txn.ts";
 import type { Attachment, Place, UpdateCall } from "./update-call.ts";
 import { type Link, UpdateChain } from "./update-chain.ts";
 
@@ -31,10 +37,7 @@ export interface UpdateBatchOptions {
   readonly guess: Pairs | undefined;
 }
 
-export interface UpdateBatchDependencies extends TxnDependencies {
-  /** An empty transaction in the keys' namespace. */
-  readonly txn: Txn;
-  readonly turn: Turn;
+export interface UpdateBatchDependencies extends TxnDependencies, SwapDependencies {
   readonly onEmpty: () => void;
 }
 
@@ -122,12 +125,12 @@ export class UpdateBatch implements Place {
   }
 
   async #read(calls: readonly UpdateCall[]): Promise<Snapshot> {
-    const { txn, caller } = this.#dependencies;
+    const { caller } = this.#dependencies;
     const startMs = caller.clock.now();
-    const read = txn.do(...this.#options.keys.map((key) => op.get(key)));
-    const { results, revision } = await read.commitInTurn(this.#timeLimit(calls)());
+    const limits = this.#timeLimit(calls)();
+    const { found, revision } = await readPairs(this.#options.keys, limits, this.#dependencies);
     this.#readMs = caller.clock.now() - startMs;
-    return { found: results, revision, covered: new Set(calls) };
+    return { found, revision, covered: new Set(calls) };
   }
 
   /** Passes the keys through as many functions as can share a write. */
@@ -174,7 +177,7 @@ export class UpdateBatch implements Place {
 
   /** Writes the chain's last state. After a conflict, it may return the state for the next round. */
   async #commit(chain: UpdateChain): Promise<Snapshot | undefined> {
-    const { caller, txn, ttlLeases } = this.#dependencies;
+    const { caller, ttlLeases } = this.#dependencies;
     const { stored, last, links } = chain;
     const calls = links.map(({ call }) => call).filter((call) => call.place);
     if (calls.length === 0 || writersOf(links).some((call) => !call.place)) return undefined;
@@ -189,7 +192,8 @@ export class UpdateBatch implements Place {
       const steps = this.#options.keys.map((key, at) => {
         return { key, before: stored[at], after: last.pairs[at], lease: idOf(last.leases[at]) };
       });
-      return { idOf, ...(await swap(txn, steps, remaining(), this.turn, writing)) };
+      const { revision, found } = await swap(steps, remaining(), writing, this.#dependencies);
+      return { revision, found, idOf };
     };
     const { revision, found, idOf } = await ttlLeases.attach(expiries, remaining, write);
     this.#writing = undefined;

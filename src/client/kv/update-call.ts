@@ -32,6 +32,7 @@ export interface UpdateRequest {
   /** The expiry of every written key, and that of a key that the update creates. */
   readonly expiry: Expiry | undefined;
   readonly initialExpiry: Expiry | undefined;
+  readonly keepsLease: ((before: Uint8Array, after: Uint8Array) => boolean) | undefined;
 }
 
 /** The batch that a call is in. */
@@ -160,8 +161,10 @@ function outcomeOf(run: () => Changes | Promise<Changes>): Outcome | Promise<Out
 
 /** A function may change its value in place, which must not affect the result of another. */
 function copyOf(pair: KeyValue, attempt: Attempt): KeyValue {
-  const kv = new KeyValue({ ...pair, key: Buffer.from(pair.key), value: Buffer.from(pair.value) });
-  if (!isInterim(pair.modRevision)) return kv;
+  const { createRevision, modRevision, version, lease } = pair;
+  const [key, value] = [Buffer.from(pair.key), Buffer.from(pair.value)];
+  const kv = new KeyValue({ key, createRevision, modRevision, version, value, lease });
+  if (!isInterim(modRevision)) return kv;
   return new Proxy(kv, {
     get(target, name) {
       attempt.needsStored ||= assignedFields.has(name);

@@ -51,11 +51,12 @@ export class UpdateChain {
     if (changes.some((value, at) => value !== undefined && !this.#mayReplace(at, value)))
       return false;
     const [own, leases] = [fractionOf(this.links.length), [...last.leases]];
-    const { expiry, initialExpiry } = call.request;
+    const { expiry, initialExpiry, keepsLease } = call.request;
     const pairs = this.#keys.map((key, at) => {
       const [pair, value] = [last.pairs[at], changes[at]];
       if (!value) return value === null ? undefined : pair;
-      leases[at] = expiry ?? (pair ? leases[at] : (initialExpiry ?? call.formerLeases[at] ?? 0n));
+      if (!(pair?.lease && keepsLease?.(pair.value, value)))
+        leases[at] = expiry ?? (pair ? leases[at] : (initialExpiry ?? call.formerLeases[at] ?? 0n));
       const modRevision = this.#revision + own;
       const { createRevision = modRevision, lease = 0n } = stored[at] ?? {};
       const version = (stored[at]?.version ?? 0) + own;

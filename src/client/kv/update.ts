@@ -10,7 +10,7 @@ import { invalidArgument } from "../errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { Pairs } from "./swap.ts";
-import { Txn, type TxnDependencies } from "./txn.ts";
+import type { TxnDependencies } from "./txn.ts";
 import { UpdateBatch } from "./update-batch.ts";
 import { type Changes, UpdateCall } from "./update-call.ts";
 
@@ -50,6 +50,8 @@ export interface UpdateOptions
   readonly guess?: Pairs | undefined;
   /** @internal Runs the function again if its write may have been applied, but can no longer be. */
   readonly mayApplyTwice?: boolean;
+  /** @internal Returns true if the lease that a key has for one value also suits the next, despite `ttlMs`. */
+  readonly keepsLease?: (before: Uint8Array, after: Uint8Array) => boolean;
 }
 
 export interface UpdateResult<Current> {
@@ -84,6 +86,7 @@ const rules = clientOptionRules<UpdateOptions>(
     sharesLease: Kind.boolean,
     guess: { ...Kind.any, isInternal: true },
     mayApplyTwice: { ...Kind.boolean, isInternal: true },
+    keepsLease: { ...Kind.function, isInternal: true },
   },
   { ttl: insteadOf("ttlMs"), lease: insteadOf("ttlMs", "use ttlMs, or a transaction") },
 );
@@ -99,7 +102,7 @@ export async function updateKeys(
   const keys = distinctKeys(givenKeys);
   const read = withoutNullish(rules.read(options));
   const { maxAttempts = 100, sharesLease: isShared = false, mayApplyTwice = false } = read;
-  const { signal, token, guess } = read;
+  const { signal, token, guess, keepsLease } = read;
   const { timeoutMs } = caller.shareTimeLimit(read)();
   const prefix = latin1(keyspace.prefix);
   // No key contains the separator, because it is not a latin1 character.
@@ -115,8 +118,7 @@ export async function updateKeys(
     const writes = keys.map((key) => ({ key: keyspace.key(key) }));
     const turn = caller.order.enter({ kind: "update", writes });
     const onEmpty = (): unknown => updateBatches.get(name) === batch && updateBatches.delete(name);
-    const txn = new Txn({ caller, ttlLeases }, keyspace);
-    const dependencies = { caller, ttlLeases, txn, turn, onEmpty };
+    const dependencies = { caller, ttlLeases, keyspace, turn, onEmpty };
     const batch = new UpdateBatch({ keys, token, guess }, dependencies);
     updateBatches.set(name, batch);
     batch.add(call);
@@ -134,8 +136,17 @@ export async function updateKeys(
       inContext(() => updater(pairs)),
       toChanges,
     );
-  const call = { run, enqueue, expiry, initialExpiry, maxAttempts, mayApplyTwice, signal };
-  return new UpdateCall(call, timeoutMs, caller).result.promise;
+  const call = {
+    run,
+    enqueue,
+    expiry,
+    initialExpiry,
+    maxAttempts,
+    mayApplyTwice,
+    keepsLease,
+    signal,
+  };
+  return await new UpdateCall(call, timeoutMs, caller).result.promise;
 }
 
 /** @internal Applies `next` to a value, or to a promise's result. A value costs no extra turn. */

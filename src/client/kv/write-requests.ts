@@ -5,7 +5,7 @@ import { typeName } from "../../base/encoding/to-bytes.ts";
 import { type Advice, Kind } from "../../base/options/option-rules.ts";
 import { ttlKind } from "../../base/options/ttl.ts";
 import type { PutRequest } from "../../wire/generated/rpc.ts";
-import { type Bytes, toBytes } from "../bytes.ts";
+import { type Bytes, toBytes, toRequestBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import { invalidArgument } from "../errors.ts";
 import { rangeAdvice } from "./key-range.ts";
@@ -85,7 +85,7 @@ function readPutOptions(options: PutOptions): PutOptions {
 /** Validates and copies the arguments of a put, and returns a function that builds its request. */
 export function preparePut(key: Bytes, value: Bytes, options: PutOptions) {
   const { ignoreValue = false, ignoreLease = false, prevKv = false } = options;
-  const [ownKey, bytes] = [toBytes(key), toBytes(ignoreValue ? (value ?? "") : value)];
+  const [ownKey, bytes] = [toBytes(key), toRequestBytes(ignoreValue ? (value ?? "") : value)];
   const lease = leaseId(options.lease);
   const { ttlMs, sharesLease: isShared = false } = readPutOptions(options);
   return (keyspace: Keyspace): Put => {
