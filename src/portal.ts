@@ -71,7 +71,7 @@ export class Portal implements AsyncDisposable {
    * `listen-native-urls` is set.
    */
   readonly nativeEndpoints: readonly string[];
-  /** A client that is connected to this member. `close` closes it too. */
+  /** A client that calls this member directly, without a socket. `close` closes it too. */
   readonly client: Client;
   /** Rejects if the member fails permanently, for example after a disk error. It never resolves. */
   readonly failure: Promise<never>;
@@ -85,7 +85,7 @@ export class Portal implements AsyncDisposable {
     this.failure = server.failure;
     this.client = new Client(
       { endpoints: server.clientUrls },
-      server.isReused ? { idleTimeoutMs: reusedIdleTimeoutMs } : {},
+      { local: server.connect?.(), ...(server.isReused && { idleTimeoutMs: reusedIdleTimeoutMs }) },
     );
   }
 

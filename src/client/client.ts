@@ -8,6 +8,7 @@ import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";
 import { patienceFor } from "../io/time/failover-timing.ts";
 import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
+import type { LocalConnection } from "../rpc/grpc/local-connection.ts";
 import { onBehalfOfMetadata } from "../wire/audit-record.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
@@ -82,7 +83,9 @@ export interface Party {
 /** Replacements for the clock, randomness and transport, intended for tests. */
 export interface ClientDependencies {
   /** @internal */
-  readonly transport?: Transport;
+  readonly transport?: Transport | undefined;
+  /** @internal A connection to a member in this process, which is used instead of the endpoints. */
+  readonly local?: LocalConnection | undefined;
   /** @internal The time without calls after which the connection is closed until the next call. */
   readonly idleTimeoutMs?: number;
   /** @internal Allows `setEndpoints`. */
@@ -173,7 +176,12 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
     super(new Keyspace(options.namespace), connections);
     this.#connections = connections;
     this.#options = options;
-    this.#dependencies = { ...dependencies, tokens: undefined };
+    this.#dependencies = {
+      ...dependencies,
+      tokens: undefined,
+      transport: undefined,
+      local: undefined,
+    };
     this.endpoints = connections.endpoints;
     this.tls = options.tls;
     this.cluster = new Cluster(connections.caller);
@@ -310,6 +318,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     dependencies.transport ??
     connectTransport({
       endpoints,
+      local: dependencies.local,
       tls: options.tls ? { ...options.tls } : undefined,
       holdsProcess: options.holdsProcess ?? false,
       connectTimeoutMs: options.connectTimeoutMs ?? defaultConnectTimeoutMs,

@@ -1,33 +1,37 @@
 // The production transport. It uses one gRPC channel for all endpoints, and the channel fails over
 // to the next endpoint when a connection is lost. `Failover` replaces the channel if its member
-// stops serving without closing the connection.
+// stops serving without closing the connection. An embedded member is reached through a `LocalChannel`.
 
 import { formatAddress } from "../../base/text/address.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
-import type { Client as RpcClient } from "../../rpc/grpc/client-types.ts";
+import type { Client as RpcClient, StartCall } from "../../rpc/grpc/client-types.ts";
+import type { LocalConnection } from "../../rpc/grpc/local-connection.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import type { ResolverFactory } from "../../rpc/grpc/resolver/resolver.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import {
   AuthDefinition,
   ClusterDefinition,
-  KVDefinition,
+  type KVDefinition,
   LeaseDefinition,
   MaintenanceDefinition,
   WatchDefinition,
 } from "../../wire/generated/rpc.ts";
+import { withFastDecoders } from "../../wire/kv-responses.ts";
 import { invalidArgument } from "../errors.ts";
 import { maxCalls } from "./call-order.ts";
 import { parseEndpoint } from "./endpoint.ts";
 import { Failover } from "./failover.ts";
+import { LocalChannel } from "./local/local-channel.ts";
 
 /** The options of node:tls, such as `ca`, `cert`, `key`, `rejectUnauthorized` and `servername`. */
 export type TlsOptions = NonNullable<ChannelOptions["tls"]>;
 
 export interface TransportOptions {
   readonly endpoints: readonly string[];
+  readonly local?: LocalConnection | undefined;
   readonly tls: TlsOptions | undefined;
   readonly holdsProcess?: boolean;
   readonly idleTimeoutMs?: number | undefined;
@@ -51,6 +55,13 @@ const backoff = { initialMs: 50, maxMs: 1_000 } as const;
  * if an endpoint or the CA is malformed.
  */
 export function connectTransport(options: TransportOptions): Transport {
+  const { local: connection, maxReceiveMessageBytes, userAgent = "portal-client" } = options;
+  if (connection) {
+    const limits = { maxReceiveMessageBytes, maxCalls: 2 * maxCalls };
+    return transportOver(
+      new LocalChannel({ ...limits, userAgent }, { connection, clock: systemClock }),
+    );
+  }
   const endpoints = options.endpoints.map((text) => parseEndpoint(text));
   if (options.tls) requirePemCa(options.tls);
   const isSecure = options.tls !== undefined || endpoints.some((endpoint) => endpoint.secure);
@@ -58,7 +69,7 @@ export function connectTransport(options: TransportOptions): Transport {
   const channelOptions = {
     ...(isSecure && { tls: options.tls ?? {} }),
     connectTimeoutMs: options.connectTimeoutMs,
-    maxReceiveMessageBytes: options.maxReceiveMessageBytes,
+    maxReceiveMessageBytes,
     ...(options.idleTimeoutMs && { idleTimeoutMs: options.idleTimeoutMs }),
     keepalive,
     backoff,
@@ -67,7 +78,7 @@ export function connectTransport(options: TransportOptions): Transport {
     // `CallOrder` limits the calls, so that a client accepts as many before it connects as afterwards.
     pendingCallsMax: 2 * maxCalls,
     http2Options: { keepsOrder: true, pendingStreamsMax: 2 * maxCalls },
-    userAgent: options.userAgent ?? "portal-client",
+    userAgent,
   };
   const openChannel = (order: readonly string[], searchEnd?: AbortSignal) => {
     if (!searchEnd) return new Channel(order, channelOptions);
@@ -83,8 +94,7 @@ export function connectTransport(options: TransportOptions): Transport {
   });
   const setEndpoints = (texts: readonly string[]) =>
     failover.setTargets(texts.map(parseEndpoint).map(channelTarget));
-  // The stubs need only `start`, `keepsOrder` and `close` of a channel.
-  return { ...transportOver(failover as unknown as Channel), failover, setEndpoints };
+  return { ...transportOver(failover), failover, setEndpoints };
 }
 
 /** Resolves to the first of the targets, and to all of them once `signal` has aborted. */
@@ -115,9 +125,13 @@ function probe(channel: Channel, signal: AbortSignal, token: string | undefined)
   return cluster.memberList({ linearizable: true }, { signal, metadata });
 }
 
-export function transportOver(channel: Channel): Transport {
+export function transportOver(
+  calls: Pick<Channel, "keepsOrder" | "close"> & { start: StartCall },
+): Transport {
+  // The stubs need only `start` of a channel.
+  const channel = calls as Channel;
   return {
-    kv: createClient(KVDefinition, channel),
+    kv: createClient(withFastDecoders(), channel),
     watch: createClient(WatchDefinition, channel),
     lease: createClient(LeaseDefinition, channel),
     cluster: createClient(ClusterDefinition, channel),

@@ -42,6 +42,11 @@ export function tooLargeToSend(bytes: number, max: number): Failure {
   return failureOf(Status.RESOURCE_EXHAUSTED, message, { kind: "send-limit", bytes, max });
 }
 
+export function tooLargeToReceive(bytes: number, max: number): Failure {
+  const message = `grpc: received message larger than max (${bytes} vs. ${max})`;
+  return failureOf(Status.RESOURCE_EXHAUSTED, message, { kind: "receive-limit", bytes, max });
+}
+
 /** The empty trailers of a call that the client failed. They carry the reason through any listeners. */
 export class LocalTrailers extends Metadata {
   readonly #reason: FailureReason | undefined;

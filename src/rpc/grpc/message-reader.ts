@@ -6,7 +6,7 @@
 import { readUint32, writeUint32 } from "../../base/bytes.ts";
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
-import type { Failure, FailureReason } from "./failure.ts";
+import { type Failure, tooLargeToReceive } from "./failure.ts";
 
 export const frameHeaderBytes = 5;
 
@@ -157,12 +157,8 @@ export class MessageReader {
       return false;
     }
     if (length > this.#limitBytes) {
-      const text = `grpc: received message larger than max (${length} vs. ${this.#limitBytes})`;
-      return this.#exceedLimit(text, {
-        kind: "receive-limit",
-        bytes: length,
-        max: this.#limitBytes,
-      });
+      this.failure = tooLargeToReceive(length, this.#limitBytes);
+      return false;
     }
     this.flag = flag;
     this.compressed = (flag & 1) === 1;
@@ -232,8 +228,8 @@ export class MessageReader {
     this.#chunkEnd = next?.end ?? 0;
   }
 
-  #exceedLimit(message: string, reason?: FailureReason): false {
-    this.failure = { code: Status.RESOURCE_EXHAUSTED, message, reason };
+  #exceedLimit(message: string): false {
+    this.failure = { code: Status.RESOURCE_EXHAUSTED, message };
     return false;
   }
 }

@@ -14,7 +14,7 @@ export function decodeMessage<Message>(
   end: number,
 ): Message {
   try {
-    return type.decode(source.subarray(start, end));
+    return type.decode(end - start === source.length ? source : source.subarray(start, end));
   } catch (error) {
     throw new RpcError(
       Status.INTERNAL,

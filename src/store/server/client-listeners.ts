@@ -23,9 +23,11 @@ import type { ServerTls } from "../config/tls/server-tls.ts";
 import { bindTarget } from "./bind-target.ts";
 import type { GatedServices } from "./gated-services.ts";
 import { holdingNetwork } from "./held-connections.ts";
+import { LocalListener } from "./local-listener.ts";
 import { maxMessageBytes } from "./member-services.ts";
 
 export class ClientListeners {
+  readonly local: LocalListener;
   readonly #config: ServerConfig;
   readonly #gated: GatedServices;
   readonly #log: Logger;
@@ -42,6 +44,7 @@ export class ClientListeners {
   constructor(config: ServerConfig, gated: GatedServices, tls: ServerTls | undefined, log: Logger) {
     this.#config = config;
     this.#gated = gated;
+    this.local = new LocalListener(config.maxConcurrentStreams, gated);
     this.#tls = tls;
     this.#log = log.named("api/client-listeners");
     const message = "rejected connection on client endpoint";
@@ -119,6 +122,7 @@ export class ClientListeners {
     gate.onSuspended();
     services?.endStreams();
     for (const { listener } of this.#listeners) listener.disconnect();
+    this.local.disconnect();
     void services?.closeTracing();
   }
 
@@ -131,6 +135,7 @@ export class ClientListeners {
     this.#gated.gate.onClosing();
     this.#gated.services?.endStreams();
     await Promise.all(this.#listeners.map(({ listener }) => listener.close(graceMs)));
+    this.local.close();
     await this.#threads?.close();
     await this.#gated.services?.closeTracing();
   }

@@ -85,7 +85,7 @@ export class GatedServices {
   }
 }
 
-function refusalText({ damage, repairStatus }: MemberGate): string {
+export function refusalText({ damage, repairStatus }: MemberGate): string {
   if (damage === undefined) return startingText;
   return repairStatus.damages.every(({ cause }) => cause) ? waitingText : repairingText;
 }

@@ -18,6 +18,7 @@ import { procTable } from "../../io/process/proc-table.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { realDateNow } from "../../io/time/real-date.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
+import type { LocalConnection } from "../../rpc/grpc/local-connection.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/server-types.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";
 import { recordCompaction } from "../config/embedded-compaction.ts";
@@ -51,6 +52,8 @@ export interface RunningServer {
    * it. It never resolves.
    */
   readonly failure: Promise<never>;
+  /** Connects a client in this process. A server that an older copy of the package started lacks it. */
+  readonly connect?: () => LocalConnection;
   /** Runs the checks of /readyz, and resolves to those that fail. */
   failedChecks(): Promise<readonly string[]>;
   /** Drains the calls in flight, flushes the data and closes the member. */
@@ -186,7 +189,15 @@ export async function startServer(
     const started = Promise.race([failure, serving]);
     await (signal ? orAborted(started, signal) : started);
     await recordFlags(config, disk, log, options);
-    return { clientUrls, nativeUrls, failure, failedChecks: () => host.failedChecks(), close };
+    const failedChecks = () => host.failedChecks();
+    return {
+      clientUrls,
+      nativeUrls,
+      failure,
+      failedChecks,
+      connect: listeners.local.connect,
+      close,
+    };
   } catch (error) {
     await close();
     throw error;

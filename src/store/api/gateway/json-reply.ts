@@ -3,12 +3,12 @@
 // reads them, and backpressure is applied to the call.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
+import type { LocalCallListener } from "../../../rpc/grpc/local-connection.ts";
 import { frameHeaderBytes, writeFrameHeader } from "../../../rpc/grpc/message-reader.ts";
 import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
 import { FairTaskQueue } from "../limits/fair-task-queue.ts";
 import { httpStatusOf, jsonHeaders, sendStatus, statusJson } from "./gateway-status.ts";
 import { chunkBytes, JsonStream } from "./json-stream.ts";
-import type { LocalCallListener } from "./local-call.ts";
 import { jsonOfMessage } from "./message-to-json.ts";
 import type { Route } from "./routes.ts";
 

@@ -3,9 +3,10 @@
 // stream interface and delivers the server's output synchronously to a listener.
 
 import type { PeerCertificate } from "node:tls";
-import { asBuffer } from "../../../base/bytes.ts";
+import { asBuffer, copyRange } from "../../../base/bytes.ts";
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
+import type { LocalCallListener, LocalStream } from "../../../rpc/grpc/local-connection.ts";
 import {
   frameHeaderBytes,
   MessageReader,
@@ -33,24 +34,8 @@ export interface LocalCallOptions {
   readonly session: LocalSession;
 }
 
-/**
- * Receives a call's output synchronously as the service writes it. `onEnd` is called once, after
- * everything else.
- */
-export interface LocalCallListener {
-  /** Receives the response headers before the first message. */
-  onHeaders?(headers: HeaderList): void;
-  /**
-   * Receives a message. The bytes in source[start, end) are valid only until this method returns.
-   */
-  onMessage(source: Buffer, start: number, end: number): void;
-  /**
-   * If defined, receives output that the service has already framed, without reassembly. The
-   * listener may keep these bytes.
-   */
-  onFrames?(source: Uint8Array, start: number, end: number): void;
-  onEnd(code: StatusCode, message: string, cause?: string): void;
-}
+/** The options of a caller that builds the whole list of request headers itself. */
+type RawCallOptions = Pick<LocalCallOptions, "session"> & { readonly headers: HeaderList };
 
 /** A stand-in for an HTTP/2 session, which presents an in-process caller to the services. */
 export class LocalSession implements Http2Session {
@@ -70,7 +55,7 @@ export class LocalSession implements Http2Session {
   readonly keepsOutput: boolean;
   readonly lastReceivedMs = 0;
   readonly framesSent = 0;
-  readonly closed = false;
+  closed = false;
   readonly peerHeaderListBytesMax = Number.POSITIVE_INFINITY;
   readonly draining = false;
   readonly whenClosed: Promise<void> = new Promise(() => {});
@@ -120,7 +105,7 @@ export class LocalSession implements Http2Session {
 /** Responses come from this member's own services, so their size is effectively unlimited. */
 const maxReplyBytes = 0x7fffffff;
 
-export class LocalCall implements Http2Stream {
+export class LocalCall implements Http2Stream, LocalStream {
   readonly id = 1;
   readonly session: LocalSession;
   receiver: StreamReceiver;
@@ -145,14 +130,13 @@ export class LocalCall implements Http2Stream {
    */
   constructor(
     server: Pick<GrpcServer, "onStream">,
-    options: LocalCallOptions,
+    options: LocalCallOptions | RawCallOptions,
     listener: LocalCallListener,
   ) {
     this.session = options.session;
     this.#listener = listener;
     this.receiver = ignoringReceiver;
-    const headers = [":method", "POST", ":path", options.path, "content-type", "application/grpc"];
-    for (const part of options.metadata) headers.push(part);
+    const headers = "headers" in options ? options.headers : headersOf(options);
     this.receiver = server.onStream(this, headers, false);
   }
 
@@ -190,7 +174,7 @@ export class LocalCall implements Http2Stream {
     this.#inputEnded = last;
     const frame = Buffer.allocUnsafe(frameHeaderBytes + message.length);
     writeFrameHeader(frame, false, message.length);
-    frame.set(message, frameHeaderBytes);
+    copyRange(message, 0, message.length, frame, frameHeaderBytes);
     this.#unconsumedBytes += frame.length;
     this.receiver.onData(frame, 0, frame.length, last);
   }
@@ -268,7 +252,7 @@ export class LocalCall implements Http2Stream {
     let cause: string | undefined;
     for (let i = 0; i + 1 < trailers.length; i += 2) {
       const value = trailers[i + 1] as string;
-      if (trailers[i] === "grpc-status") code = parseStatusCode(value);
+      if (trailers[i] === "grpc-status") code = value === "0" ? Status.OK : parseStatusCode(value);
       else if (trailers[i] === "grpc-message") message = decodeStatusMessage(value);
       else if (trailers[i] === causeTrailer) cause = value;
     }
@@ -278,6 +262,10 @@ export class LocalCall implements Http2Stream {
 }
 
 const noBytes = Buffer.alloc(0);
+
+function headersOf({ path, metadata }: LocalCallOptions): HeaderList {
+  return [":method", "POST", ":path", path, "content-type", "application/grpc", ...metadata];
+}
 
 function listOf(headers: HeaderList | PreparedHeaders): HeaderList {
   return "list" in headers ? headers.list : headers;

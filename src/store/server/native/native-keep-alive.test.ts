@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
+import type { LocalCallListener } from "../../../rpc/grpc/local-connection.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../../../wire/generated/rpc.ts";
-import type { LocalCall, LocalCallListener } from "../../api/gateway/local-call.ts";
+import type { LocalCall } from "../../api/gateway/local-call.ts";
 import { NativeKeepAlive } from "./native-keep-alive.ts";
 
 test("a response that overtakes another lease's reaches its own call", () => {

@@ -2,8 +2,9 @@
 // arrive in request order for each lease.
 
 import { FieldReader } from "../../../base/encoding/varint.ts";
+import type { LocalCallListener } from "../../../rpc/grpc/local-connection.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
-import type { LocalCall, LocalCallListener } from "../../api/gateway/local-call.ts";
+import type { LocalCall } from "../../api/gateway/local-call.ts";
 import { readLeaseId } from "../../api/lease/keep-alive-stream.ts";
 
 /** Starts a local gRPC stream with the connection's credentials. */
