@@ -1,24 +1,26 @@
-// The Express app of the benchmark section "node". It prints its port when it is ready.
+// The Express app of ../support/express-workload.mjs. It prints its port when it is ready.
 //
-//     node app.mjs NODE_MODULES embedded|sqlite DIRECTORY
-//     node app.mjs NODE_MODULES portal|redis HOST:PORT
+//     node app.mjs NODE_MODULES embedded|blocking|sqlite DIRECTORY CHECKOUT
+//     node app.mjs NODE_MODULES portal|redis HOST:PORT CHECKOUT
 //
 // Every store replies only after it has synced a write. The app trusts X-Forwarded-For, as it would
 // behind a proxy, so that each user has a counter of their own.
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { PortalRateLimitStore } from "../../dist/src/adapters/express-rate-limit.js";
-import { createSessionStore } from "../../dist/src/adapters/express-session.js";
-import { Client, Portal } from "../../dist/src/index.js";
 
-const [modules, kind, place] = process.argv.slice(2);
+const [modules, kind, place, checkout] = process.argv.slice(2);
+const load = (name) => import(join(checkout, "dist/src", name));
+const { PortalRateLimitStore } = await load("adapters/express-rate-limit.js");
+const { createSessionStore } = await load("adapters/express-session.js");
+const { Client, Portal } = await load("index.js");
 const require = createRequire(modules);
 const express = require("express");
 const session = require("express-session");
 const { rateLimit } = require("express-rate-limit");
 
 const stores = await {
-  embedded: async () => portalStores((await Portal.start({ dataDir: place })).client),
+  embedded: () => embeddedStores({}),
+  blocking: () => embeddedStores({ "blocking-wal-writes": "true" }),
   portal: () => portalStores(new Client(place)),
   redis: redisStores,
   sqlite: sqliteStores,
@@ -51,6 +53,10 @@ function showPage(request, response) {
   if (request.session.user?.id !== request.ip) return response.status(401).send("no session");
   if (request.url.endsWith("?edit")) request.session.edits += 1;
   response.send(`hello, ${request.session.user.name}`);
+}
+
+async function embeddedStores(flags) {
+  return portalStores((await Portal.start({ dataDir: place, flags })).client);
 }
 
 function portalStores(client) {

@@ -1,69 +1,55 @@
-// Measures an Express app with a session store and a rate limiter (../node-app/app.mjs). Embedded
-// Portal runs beside better-sqlite3, and a Portal server beside Redis.
+// Measures an Express app with a session store and a rate limiter (../node-app/app.mjs).
 //
 // 5,000 users log in, and then random users send requests. Nine in ten only read their session,
 // which express-session then touches, and the tenth changes it. Every store syncs a write before it
 // replies. The peers' adapters write at each touch, and Portal's about once a minute for each
 // session. In the rows "every session saved" and "limiter", all stores write once for each request.
 //
-// The two apps run at once and take turns under load, because a virtual machine's speed drifts. CPU
+// The apps run at once and take turns under load, because a virtual machine's speed drifts. CPU
 // time is the sum of the app and its store's server.
-import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { installedFromLock } from "../../test/platforms/downloads.mjs";
-import { freePorts } from "../../test/support/free-ports.mjs";
 import { spawnServer } from "../../test/support/servers.mjs";
-import { needPackages } from "../../tools/debian-packages.mjs";
 import { root } from "../../tools/support.mjs";
-import { HttpConnection } from "../support/http-connection.mjs";
-import { drive, inTurn, measure } from "../support/measure.mjs";
-import { startRedis } from "../support/redis.mjs";
-import { median } from "../support/report.mjs";
-
-export const title = "Sessions and rate limits in Express";
-export const baseline = "Peer";
-export const isConcurrent = true;
+import { HttpConnection } from "./http-connection.mjs";
+import { drive, inTurn, measure } from "./measure.mjs";
+import { median } from "./report.mjs";
 
 const appFolder = join(root, "bench/node-app");
 const users = 5_000;
 const maxConnections = 50;
 const turnMs = 500;
 const loads = [
-  { name: "sessions and limiter", path: "/both", warmUpTurns: 10 },
-  { name: "sessions", path: "/sessions" },
-  { name: "every session saved", path: "/sessions", editEvery: 1 },
-  { name: "limiter", path: "/limiter" },
-  { name: "both, one connection", path: "/both", inFlight: 1 },
+  { name: "Sessions and limiter", path: "/both", warmUpTurns: 10 },
+  { name: "Sessions", path: "/sessions" },
+  { name: "Every session saved", path: "/sessions", editEvery: 1 },
+  { name: "Limiter", path: "/limiter" },
+  { name: "Sessions and limiter, on one connection", path: "/both", inFlight: 1 },
 ];
 let modules;
 
-export function prepare(job) {
-  if (job.checkout) return "It compares Portal with SQLite and Redis, not with a commit.";
+export function prepare() {
   if (Number.parseInt(process.versions.node, 10) < 22) return "Its packages need Node.js 22.";
-  needPackages({ "redis-server": "redis-server" });
   modules = installedFromLock(appFolder);
 }
 
-export async function run(context) {
-  const isPeer = context.server.name === baseline;
-  const directory = mkdtempSync(join(context.folder, "app-"));
-  await measureApp(context, "Embedded, beside SQLite", [isPeer ? "sqlite" : "embedded", directory]);
-  const { pids, endpoint } = await inTurn(() => startServer(context, isPeer));
-  await measureApp(context, "Server, beside Redis", [isPeer ? "redis" : "portal", endpoint], pids);
+/**
+ * `startStore(isBlocking)` resolves to the app's arguments and the processes of its store. The peers
+ * always write on their main thread, so this checkout is also measured with `--blocking-wal-writes`.
+ */
+export function measureApps(context, startStore) {
+  const blocking = ", writing on the main thread";
+  const checkout = context.server.root;
+  return Promise.all([
+    measureApp(context, () => startStore(false), checkout ? [""] : ["", blocking]),
+    checkout === root && measureApp(context, () => startStore(true), [blocking]),
+  ]);
 }
 
-async function startServer(context, isPeer) {
-  if (!isPeer) {
-    const { pids, members } = await context.start();
-    return { pids, endpoint: members[0].endpoint };
-  }
-  const [port] = await freePorts(1);
-  return { ...(await startRedis(context, port)), endpoint: `127.0.0.1:${port}` };
-}
-
-async function measureApp({ folder, defer, scaled, record }, pair, args, serverPids = []) {
-  const { app, port } = await inTurn(() => startApp(args, defer));
+async function measureApp({ server, folder, defer, scaled, record }, startStore, suffixes) {
+  const { args, pids } = await inTurn(startStore);
+  const { app, port } = await inTurn(() => startApp([...args, server.root ?? root], defer));
   const connections = Array.from({ length: maxConnections }, () => new HttpConnection(port));
   const headers = await inTurn(() => logIn(connections, scaled(users)));
   for (const { name, path, inFlight = maxConnections, editEvery = 10, warmUpTurns = 1 } of loads) {
@@ -73,9 +59,9 @@ async function measureApp({ folder, defer, scaled, record }, pair, args, serverP
     };
     const takeTurns = (count) => driveInTurns({ inFlight, durationMs: turnMs }, send, count);
     await takeTurns(scaled(warmUpTurns));
-    const store = { pids: [app.pid, ...serverPids], folder };
+    const store = { pids: [app.pid, ...pids], folder };
     const { rate, p99Ms, cpuMicros } = await measure(store, () => takeTurns(scaled(5)));
-    record(`${pair}: ${name}`, { rate, p99Ms, cpuMicros });
+    for (const suffix of suffixes) record(name + suffix, { rate, p99Ms, cpuMicros });
   }
   for (const connection of connections) connection.close();
   await inTurn(() => app.terminate());
