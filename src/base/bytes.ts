@@ -167,6 +167,16 @@ export function copyRange(
 }
 
 /**
+ * Copies source[start, end) into memory of its own. Its holder can transfer, clone or keep that memory
+ * without affecting or revealing other bytes, which is not true of a pool.
+ */
+export function unsharedCopy(source: Uint8Array, start = 0, end = source.length): Buffer {
+  const copy = Buffer.allocUnsafeSlow(end - start);
+  copyRange(source, start, end, copy, 0);
+  return copy;
+}
+
+/**
  * Returns the length of the common prefix of `a` from `aStart` and `b` from `bStart`, up to
  * `maxLength`.
  */

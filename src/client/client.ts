@@ -165,6 +165,8 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   readonly #connections: Connections;
   readonly #options: ClientOptions;
   readonly #dependencies: ClientDependencies;
+  /** Set if this client borrows the transport of another. */
+  #transportOwner: Caller | undefined;
 
   /** Takes options, or only the endpoints, as in `new Client("a:2379,b:2379")`. */
   constructor(
@@ -197,8 +199,20 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
    * stops both.
    */
   as(token: string): Client {
-    const transport = { ...this.#connections.caller.transport, close: async () => {} };
-    return new Client({ ...this.#options, auth: { token } }, { ...this.#dependencies, transport });
+    return this.#derive({ ...this.#options, auth: { token } }, {});
+  }
+
+  /** This client keeps no reference to the result, which therefore need not be closed. */
+  #derive(options: ClientOptions, dependencies: ClientDependencies): Client {
+    const { caller } = this.#connections;
+    const transport = { ...caller.transport, close: async () => {} };
+    const derived = new Client(options, { ...this.#dependencies, ...dependencies, transport });
+    const owner = this.#transportOwner ?? caller;
+    derived.#transportOwner = owner;
+    derived.#connections.caller.closeIfOrphaned = () => {
+      if (owner.closed) void derived.close();
+    };
+    return derived;
   }
 
   /** @internal True if the connection has announced the HTTP/2 setting that only Portal has. */
@@ -211,15 +225,14 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
    * every call for the audit log. It holds no resources once its watches and leases have ended.
    */
   onBehalfOf({ name, address }: Party): Client {
-    const { caller, tokens } = this.#connections;
-    const transport = { ...caller.transport, close: async () => {} };
+    const { tokens } = this.#connections;
     // The round trip replaces lone surrogates, which `encodeURIComponent` rejects.
     const encode = (text: string) => encodeURIComponent(Buffer.from(text).toString());
     const metadata = {
       [onBehalfOfMetadata.name]: encode(name),
       [onBehalfOfMetadata.address]: encode(address),
     };
-    return new Client(this.#options, { ...this.#dependencies, transport, tokens, metadata });
+    return this.#derive(this.#options, { tokens, metadata });
   }
 
   /**

@@ -1,7 +1,8 @@
 // Decodes the responses of the KV service for the client. The results equal those of the generated
 // decoders, which create a DataView for each message and a bigint for each number. Keys and values
-// are views of the input.
+// are views of memory that holds only their own response.
 
+import { unsharedCopy } from "../base/bytes.ts";
 import { FieldReader, WireType } from "../base/encoding/varint.ts";
 import type { KeyValue } from "./generated/kv.ts";
 import {
@@ -18,7 +19,9 @@ export function withFastDecoders(): KVDefinition {
   const decoder = new KvResponseDecoder();
   const methods = { ...KVDefinition.methods };
   for (const name of ["range", "put", "txn"] as const) {
-    const decode = (bytes: Uint8Array) => decoder[name](new FieldReader(bytes));
+    // A response that does not start its buffer lies among the other frames of a socket's read.
+    const decode = (bytes: Uint8Array) =>
+      decoder[name](new FieldReader(bytes.byteOffset > 0 ? unsharedCopy(bytes) : bytes));
     const responseType = { ...methods[name].responseType, decode };
     Object.assign(methods, { [name]: { ...methods[name], responseType } });
   }

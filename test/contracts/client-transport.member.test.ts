@@ -102,6 +102,26 @@ describe.each(["socket", "local"])("%s transport", (kind) => {
     },
   );
 
+  test("gives each result memory of its own, which its caller may transfer", async () => {
+    const { client } = await start();
+    for (const key of ["a", "b", "n"]) await client.put(key, "41");
+    const transfer = async () => {
+      const buffer = (await client.get("b"))?.value.buffer as ArrayBuffer;
+      structuredClone(buffer, { transfer: [buffer] });
+    };
+    const increment = () => client.update("n", (kv) => String(Number(kv?.text) + 1));
+    const [kept] = await Promise.all([client.get("a"), transfer(), increment()]);
+    expect([kept?.text, (await client.get("n"))?.text]).toEqual(["41", "42"]);
+  });
+
+  test("ends the watches of a derived client when its parent is closed", async () => {
+    const { client } = await start();
+    const watcher = client.as("").as("").watch("k");
+    await watcher.ready;
+    await client.close();
+    await expect(watcher[Symbol.asyncIterator]().next()).rejects.toThrow("Client is closed");
+  });
+
   test("delivers a write's event before the answer to the next call", async () => {
     const { client } = await start();
     const live = await client.live("a/");

@@ -90,6 +90,8 @@ export class Caller {
   readonly clock: Clock;
   readonly random: () => number;
   readonly order = new CallOrder(() => this.transport.keepsOrder?.());
+  /** Closes a client that borrows its transport, if the transport's owner has been closed. */
+  closeIfOrphaned: (() => void) | undefined;
   /** The latest failure to reach the server, until a call succeeds. */
   #outage: StatusError | undefined;
   readonly #options: CallerOptions;

@@ -86,6 +86,7 @@ export class SharedStream<Request, Response> {
       const failure = await this.#readOne(signal, backoff).catch(toPortalError);
       this.#stream?.cancel();
       this.#stream = undefined;
+      this.#caller.closeIfOrphaned?.();
       this.#caller.recordStreamFailure(failure);
       this.#owner.onEnd(signal.aborted ? undefined : failure);
       const wait = anySignal([signal, transport.failover?.nextMove]);

@@ -12,7 +12,6 @@
 //   are open, a delayed answer therefore ends the slice.
 
 import { inRootContext } from "../../../base/async/call-context.ts";
-import { copyRange } from "../../../base/bytes.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { tooManyPending } from "../../../rpc/grpc/client/connections.ts";
 import type { StartCall } from "../../../rpc/grpc/client-types.ts";
@@ -38,8 +37,6 @@ export interface LocalChannelDependencies {
 const sliceMs = 1;
 /** The most calls that the member gets at a time. The rest of a burst follows in later batches. */
 const maxBatchCalls = 4096;
-/** Small responses share buffers of this size. Node's own pool also holds bytes of the member. */
-const slabBytes = 16 * 1024;
 const resolved = Promise.resolve();
 
 export class LocalChannel implements LocalCallOwner {
@@ -60,8 +57,6 @@ export class LocalChannel implements LocalCallOwner {
   /** Undefined until the first batch of a turn. */
   #sliceEndMs: number | undefined = undefined;
   #isClosed = false;
-  #slab = new ArrayBuffer(0);
-  #slabUsedBytes = 0;
 
   constructor(options: LocalChannelOptions, { connection, clock }: LocalChannelDependencies) {
     this.#options = options;
@@ -104,23 +99,6 @@ export class LocalChannel implements LocalCallOwner {
     if (!this.#open.delete(call)) this.#waiting.delete(call);
     else if (this.#waiting.size > 0) this.#scheduleBatch();
     if (this.#open.size > 0) this.#endSliceAt(Number.NEGATIVE_INFINITY);
-  }
-
-  copy(source: Buffer, start: number, end: number): Buffer {
-    const copy = this.#allocate(end - start);
-    copyRange(source, start, end, copy, 0);
-    return copy;
-  }
-
-  #allocate(bytes: number): Buffer {
-    if (bytes > slabBytes / 4) return Buffer.allocUnsafeSlow(bytes);
-    // The length is also 0 after a caller has transferred the buffer to another thread.
-    if (this.#slabUsedBytes + bytes >= this.#slab.byteLength) {
-      this.#slab = new ArrayBuffer(slabBytes);
-      this.#slabUsedBytes = 0;
-    }
-    this.#slabUsedBytes += bytes;
-    return Buffer.from(this.#slab, this.#slabUsedBytes - bytes, bytes);
   }
 
   #scheduleBatch(): void {

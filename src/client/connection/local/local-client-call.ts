@@ -1,7 +1,7 @@
 // One call of a `LocalChannel`. Responses reach the listener as the member writes them. Everything in
 // the other direction waits for the channel to call `open` or `flush`.
 
-import { asBuffer } from "../../../base/bytes.ts";
+import { asBuffer, unsharedCopy } from "../../../base/bytes.ts";
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { CallWatch, type WatchedCall } from "../../../rpc/grpc/client/call-watch.ts";
@@ -40,8 +40,6 @@ export interface LocalCallOwner {
   schedule(call: LocalClientCall): void;
   /** Called when a call whose limits were watched has ended. */
   release(call: LocalClientCall): void;
-  /** Returns source[start, end) in memory that the member never sees. */
-  copy(source: Buffer, start: number, end: number): Buffer;
 }
 
 /** Like an HTTP/2 window, this is how much either side may write before it has to wait. */
@@ -172,7 +170,7 @@ export class LocalClientCall implements ClientCallHandle, LocalCallListener, Wat
   onMessage(source: Buffer, start: number, end: number): void {
     const maxBytes = this.#owner.maxReceiveMessageBytes;
     if (end - start > maxBytes) this.abort(tooLargeToReceive(end - start, maxBytes));
-    if (!this.hasEnded) this.#receive(this.#owner.copy(source, start, end));
+    if (!this.hasEnded) this.#receive(unsharedCopy(source, start, end));
   }
 
   onFrames(source: Uint8Array, start: number, end: number): void {
