@@ -1,28 +1,30 @@
 // Runs all rounds of one section for run.mjs, which passes the settings as JSON, and saves the
-// section's tables after every run.
+// section's samples after every run.
 //
 // A section is a module in sections/ with these exports:
 //
 //     title          the heading of its tables
 //     run(context)   measures one server once, and reports each row to `context.record`
 //     prepare(job)   optional; installs what it needs, or returns the reason to skip the section
+//     setUp(context) optional; runs once per server, and its result is the second argument of `run`.
+//                    The stores that it starts last for all rounds.
 //     maxRounds      optional; limits the rounds of a long section
-//     isConcurrent   optional; true if both servers run at once, under a light load or in turns
+//     isConcurrent   optional; true if all servers run at once, under a light load or in turns
 //     isPortalOnly   optional; true if the section measures an option that only Portal has
 //     baseline       optional; the name of a baseline other than etcd, which the section starts
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { binary } from "../test/interop/binaries.mjs";
-import { portalScript } from "../test/support/servers.mjs";
+import { root } from "../tools/support.mjs";
 import { withinMemory } from "./support/memory-limit.mjs";
-import { Results } from "./support/results.mjs";
+import { addSample, listFigures } from "./support/results.mjs";
+import { roundsToAdd } from "./support/spread.mjs";
 import { Store } from "./support/store.mjs";
 
 const job = JSON.parse(process.argv[2]);
 const section = await import(`./sections/${job.section}.mjs`);
-const folder = mkdtempSync(join(tmpdir(), "portal-bench-"));
+const folder = mkdtempSync(join(job.sharedFolder, "section-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 // The exit handlers kill the servers, and a signal's default action would skip them.
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
@@ -30,43 +32,86 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exi
 const skipReason = await section.prepare?.(job);
 if (skipReason) {
   console.log(`${job.section}: skipped. ${skipReason}`);
-  save(`Skipped. ${skipReason}`);
+  save({ skipReason });
   process.exit();
 }
-const limit = job.limitMb ? withinMemory(job.limitMb) : [];
-const portal = { name: "Portal", command: [...limit, portalScript, "server"] };
-const baseline = chooseBaseline();
-const only = section.isPortalOnly ? "portal" : job.server;
-const servers = only ? [{ baseline, portal }[only]] : [baseline, portal];
-const results = new Results(baseline.name, portal.name);
+const servers = chooseServers();
+const rows = {};
+/** A server takes no further rounds after a failure, so that the samples still pair up by position. */
+const failedRoles = [];
+const states = new Map();
+const finalCleanups = [];
 
-for (let round = 1; round <= Math.min(job.rounds, section.maxRounds ?? Infinity); round += 1) {
-  // The order alternates, because a server can be slowed by the one that ran before it.
-  const order = round % 2 === 1 ? servers : servers.toReversed();
-  if (section.isConcurrent) await Promise.all(order.map((server) => runOnce(server, round)));
-  else for (const server of order) await runOnce(server, round);
+if (section.setUp) {
+  await forEachServer(0, (server) =>
+    attempt(server, "setup", finalCleanups, async (context) => {
+      states.set(server, await section.setUp(context));
+    }),
+  );
 }
+const startedMs = performance.now();
+await runRounds(0, job.rounds);
+const added = roundsToAdd(
+  listFigures(rows).map(({ samples }) => samples),
+  {
+    roundMs: (performance.now() - startedMs) / job.rounds,
+    remainingMs: (job.deadline ?? Infinity) - Date.now(),
+  },
+);
+if (job.rounds > 1) await runRounds(job.rounds, job.rounds + added);
+for (const cleanup of finalCleanups) await cleanup();
 process.exit();
 
-function chooseBaseline() {
-  if (job.checkout) {
-    const command = [...limit, join(job.checkout, "bin/portal"), "server"];
-    return { name: basename(job.checkout), command };
-  }
-  return section.baseline
-    ? { name: section.baseline }
-    : { name: "etcd", command: [binary("etcd")] };
+function chooseServers() {
+  const limit = job.limitMb ? withinMemory(job.limitMb) : [];
+  const portal = (name, checkout) => ({
+    name,
+    root: checkout,
+    command: [...limit, join(checkout, "bin/portal"), "server"],
+  });
+  const describe = {
+    peer: () =>
+      section.baseline ? { name: section.baseline } : { name: "etcd", command: [binary("etcd")] },
+    portal: () => portal("Portal", root),
+    commit: () => portal(basename(job.checkout), job.checkout),
+  };
+  return job.roles
+    .filter((role) => role !== "peer" || !section.isPortalOnly)
+    .map((role) => ({ role, ...describe[role]() }));
 }
 
-async function runOnce(server, round) {
-  const label = `${job.section}, round ${round}, ${server.name}`;
-  const cleanups = [];
+async function runRounds(first, end) {
+  for (let round = first; round < Math.min(end, section.maxRounds ?? Infinity); round += 1) {
+    await forEachServer(round, async (server) => {
+      const cleanups = [];
+      const run = (context) => section.run(context, states.get(server));
+      await attempt(server, `round ${round + 1}`, cleanups, run);
+      for (const cleanup of cleanups) await cleanup();
+    });
+  }
+}
+
+/** The order rotates with the round, so that no server always runs first. */
+async function forEachServer(round, work) {
+  const order = servers
+    .map((_, at) => servers[(at + round) % servers.length])
+    .filter(({ role }) => !failedRoles.includes(role));
+  if (section.isConcurrent) await Promise.all(order.map(work));
+  else for (const server of order) await work(server);
+}
+
+/** Calls `work` with a context, and saves the samples even if it fails. */
+async function attempt(server, step, cleanups, work) {
+  const label = `${job.section}, ${step}, ${server.name}`;
   const defer = (cleanup) => cleanups.unshift(cleanup);
   // Dirty pages of earlier runs must not count as this run's disk writes.
   execFileSync("sync", ["--file-system", folder]);
   try {
-    await section.run({
+    await work({
+      /** Has `role`, `name`, usually `command`, and for Portal the `root` of its built checkout. */
       server,
+      /** A temporary directory that lasts for all sections. */
+      sharedFolder: job.sharedFolder,
       /** A temporary directory that lasts for all rounds. */
       folder,
       /** Registers a function to call when this run ends. The last one is called first. */
@@ -80,16 +125,17 @@ async function runOnce(server, round) {
         await store.start();
         return store;
       },
-      record: (row, figures) => console.log(`${label}: ${results.add(server.name, row, figures)}`),
+      record: (row, figures) =>
+        console.log(`${label}: ${addSample(rows, server.role, row, figures)}`),
     });
   } catch (error) {
     console.error(`${label} failed:`, error);
-    process.exitCode = 1;
+    failedRoles.push(server.role);
   }
-  save(results.toMarkdown());
-  for (const cleanup of cleanups) await cleanup();
+  const names = Object.fromEntries(servers.map(({ role, name }) => [role, name]));
+  save({ servers: names, rows, failedRoles });
 }
 
-function save(text) {
-  writeFileSync(job.file, `## ${section.title}\n\n${text}`);
+function save(result) {
+  writeFileSync(job.file, JSON.stringify({ title: section.title, ...result }));
 }

@@ -1,49 +1,43 @@
-// Compares Portal with etcd on this machine, and writes Markdown tables for docs/benchmarks.md.
+// Compares Portal with its peers or another commit, and can publish the results in the manual.
 // Each section runs in a process of its own (run-section.mjs), so a failure loses no other section.
-import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { delimiter, dirname, join } from "node:path";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, delimiter, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
 import { imageNodeVersion, installed } from "../test/platforms/downloads.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { buildCommit } from "../tools/build-commit.mjs";
 import { fail, formatDuration, root, say } from "../tools/support.mjs";
-import { describeMachine } from "./support/machine.mjs";
+import { describeMachine, watchSteal } from "./support/machine.mjs";
+import { findRegressions, formatFigures, listFigures } from "./support/results.mjs";
+import { publishedFile, readResults, writeResults } from "./support/results-file.mjs";
 
-/** The sections of a default run. Each is a file in sections/. */
-const defaultSections = [
-  "objects",
-  "objects-tls",
-  "objects-threads",
-  "objects-cluster",
-  "kubernetes",
-  "etcd-tool",
-  "quiet",
-  "paced",
-  "history",
-  "upkeep",
-  "many-keys",
-  "restore",
-  "single-key",
-  "failover",
-  "replacement",
-];
-const extraSections = [
-  "audit",
-  "clients",
-  "counter",
-  "floods",
-  "front-door",
-  "large-cluster",
-  "listing",
-  "maintenance",
-  "native",
-  "node",
-  "overhead",
-  "repair",
-  "tail",
-  "writes",
-];
+/** The sections of a default run, with about the seconds that three rounds of one server take. */
+const sectionSeconds = {
+  embedded: 35,
+  objects: 85,
+  "new-cluster": 65,
+  "many-keys": 85,
+  restore: 55,
+  kubernetes: 45,
+  failover: 45,
+};
+const otherSectionSeconds = 80;
+const defaultMinutes = 17;
+const defaultSections = Object.keys(sectionSeconds);
+const extraSections = readdirSync(join(root, "bench/sections"))
+  .map((file) => basename(file, ".mjs"))
+  .filter((name) => !defaultSections.includes(name));
 /** Benchmarks that are separate programs with their own options. */
 const programs = ["deploy", "large", "rpc", "start"];
 const cache = join(root, "bench/.cache");
@@ -54,35 +48,45 @@ const usage = `Usage: npm run bench -- [SECTION...] [OPTION...]
 Default sections: ${defaultSections.join(" ")}
 Other sections:   ${extraSections.join(" ")}
 
-  --rounds N     number of rounds (default 3)
+  --rounds N     number of rounds (default 3), and two more if a row's rounds disagree
+  --minutes N    add rounds only while the run fits into N minutes (${defaultMinutes} for the default sections)
+  --beside REV   also measure this commit, and list the rows in which Portal is worse
+  --publish      replace the measured sections in bench/results.json, for \`npm run docs\`
   --scale X      multiply sizes and durations by X (default 1)
   --quick        short for --rounds 1 --scale 0.1
   --server NAME  measure only "portal" or only the "baseline"
   --limit-mb N   limit Portal's memory, including the page cache (requires root)
   --this-node    measure on the Node.js that runs this command, instead of ${imageNodeVersion}
-  --out FILE     where to write the tables (default bench/.cache/results.md)`;
+  --out FILE     where to write the tables (default bench/.cache/results.md), beside FILE.json`;
 
 if (programs.includes(process.argv[2])) {
   await import(`./${process.argv[2]}.mjs`);
   process.exit();
 }
-const { sections, revision, out, settings, keepsNode } = readArguments();
+const { sections, revision, out, settings, keepsNode, minutes, publishes } = readArguments();
 ensureBuilt();
-if (!keepsNode) restartOnImageNode();
+if (!keepsNode && process.versions.node !== imageNodeVersion) restartOnImageNode();
 const checkout = revision && buildCommit(revision);
 const startedMs = performance.now();
+const origin = describeOrigin();
+const sharedFolder = mkdtempSync(join(tmpdir(), "portal-bench-"));
+process.on("exit", () => rmSync(sharedFolder, { recursive: true, force: true, maxRetries: 5 }));
+// A signal's default action would skip the exit handler.
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+const results = {};
 const parts = [
-  [`Rounds: ${settings.rounds}. Scale: ${settings.scale}`, ...describeMachine()]
+  Object.values(origin)
+    .flat()
     .map((line) => `- ${line}`)
     .join("\n"),
 ];
 mkdirSync(dirname(out), { recursive: true });
-mkdirSync(join(cache, "sections"), { recursive: true });
-for (const section of sections) {
-  parts.push(runSection(section));
-  writeFileSync(out, `${parts.join("\n\n")}\n`);
+for (const [index, section] of sections.entries()) {
+  parts.push(await runSection(section, deadlineOfFirst(sections.slice(index))));
+  writeFileSync(out, formatReport());
+  writeResults(`${out}.json`, results);
 }
-console.log(`\n${parts.join("\n\n")}\n`);
+console.log(`\n${formatReport()}`);
 say(`the benchmark took ${formatDuration(performance.now() - startedMs)} and wrote ${out}`);
 
 /** Runs this command again, with the image's Node.js for the servers and the load, and exits. */
@@ -90,24 +94,76 @@ function restartOnImageNode() {
   const name = `node-linux-${process.arch}`;
   const bin = join(installed([`${name}@${imageNodeVersion}`]), name, "bin");
   const env = { ...process.env, PATH: bin + delimiter + process.env.PATH };
-  const args = [...process.argv.slice(1), "--this-node"];
+  const args = process.argv.slice(1);
   process.exit(spawnSync(join(bin, "node"), args, { env, stdio: "inherit" }).status ?? 1);
 }
 
-/** Runs a section and returns its Markdown, which is incomplete if the section failed. */
-function runSection(section) {
-  const file = join(cache, "sections", `${section}.md`);
-  rmSync(file, { force: true });
-  const sectionStartedMs = performance.now();
-  const job = JSON.stringify({ ...settings, section, checkout, file });
-  const { status } = spawnSync(process.execPath, [join(root, "bench/run-section.mjs"), job], {
+function describeOrigin() {
+  const git = (...words) => execFileSync("git", words, { cwd: root, encoding: "utf8" }).trim();
+  let commit = "unknown";
+  if (existsSync(join(root, ".git"))) {
+    const changes = git("status", "--porcelain", "src", "bin", "bench", ":!bench/results.json");
+    commit = git("rev-parse", "--short", "HEAD") + (changes ? "-modified" : "");
+  }
+  const words = process.argv
+    .slice(2)
+    .join(" ")
+    .replace(/ ?--(publish|out[ =]\S+)/g, "");
+  return {
+    command: `npm run bench -- ${words.trim()}`.replace(/ -- $/, ""),
+    commit,
+    machine: describeMachine(),
+  };
+}
+
+/** Returns the time at which the first of these sections must end to leave enough for the others. */
+function deadlineOfFirst([, ...later]) {
+  if (minutes === undefined) return undefined;
+  const seconds = later.reduce(
+    (sum, name) => sum + (sectionSeconds[name] ?? otherSectionSeconds),
+    0,
+  );
+  const reservedMs =
+    1000 * seconds * settings.roles.length * settings.scale * (settings.rounds / 3);
+  return performance.timeOrigin + startedMs + minutes * 60_000 - reservedMs;
+}
+
+/** Runs a section, keeps its results, and returns its Markdown. */
+async function runSection(section, deadline) {
+  const file = join(sharedFolder, `${section}.json`);
+  const [sectionStartedMs, readSteal] = [performance.now(), watchSteal()];
+  const job = JSON.stringify({ ...settings, section, checkout, file, sharedFolder, deadline });
+  const child = spawn(process.execPath, [join(root, "bench/run-section.mjs"), job], {
     stdio: "inherit",
   });
+  const stop = () => child.kill();
+  process.prependListener("exit", stop);
+  const [status] = await once(child, "exit");
+  process.off("exit", stop);
   say(`${section} took ${formatDuration(performance.now() - sectionStartedMs)}`);
-  const text = existsSync(file) ? readFileSync(file, "utf8") : `## ${section}`;
-  if (status === 0) return text;
+  const saved = existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {};
+  const { title = section, skipReason, servers = {}, rows = {}, failedRoles = [] } = saved;
+  if (skipReason) return `## ${title}\n\nSkipped. ${skipReason}`;
+  const stealPercent = readSteal();
+  results[section] = { ...origin, stealPercent, servers, rows };
+  // The manual does not show the commit of `--beside`, so its failure spoils no table.
+  const isComplete = status === 0 && failedRoles.every((role) => role === "commit" && servers.peer);
+  if (publishes && isComplete)
+    writeResults(publishedFile, { ...readResults(publishedFile), [section]: results[section] });
+  const text = `## ${title}\n\nSteal time: ${stealPercent}%\n\n${formatFigures(listFigures(rows), servers)}`;
+  if (status === 0 && failedRoles.length === 0) return text;
   process.exitCode = 1;
   return `${text}\n\n**This section failed, so its figures are incomplete.** The log has the cause.`;
+}
+
+function formatReport() {
+  const tables = Object.entries(results).flatMap(([section, { rows, servers }]) => {
+    const figures = findRegressions(rows);
+    const { portal, commit } = servers;
+    return figures.length > 0 ? [`### ${section}`, formatFigures(figures, { commit, portal })] : [];
+  });
+  const verdict = [`## Worse than ${revision} beyond the spread`, tables.join("\n\n") || "No row."];
+  return `${[...parts, ...(revision && settings.roles.length > 1 ? verdict : [])].join("\n\n")}\n`;
 }
 
 function readArguments() {
@@ -117,7 +173,15 @@ function readArguments() {
   try {
     parsed = parseArgs({
       allowPositionals: true,
-      options: { ...options, quick: flag, "this-node": flag, help: flag },
+      options: {
+        ...options,
+        minutes: text,
+        beside: text,
+        publish: flag,
+        quick: flag,
+        "this-node": flag,
+        help: flag,
+      },
     });
   } catch (error) {
     fail(`${error.message}\n\n${usage}`);
@@ -135,24 +199,37 @@ function readArguments() {
     return value;
   };
   const isCommit = positionals[0] === "commit";
-  const revision = isCommit ? positionals.splice(0, 2)[1] : undefined;
+  const revision = isCommit ? positionals.splice(0, 2)[1] : values.beside;
+  check(!isCommit || !values.beside, "commit cannot be combined with --beside");
   check(!isCommit || revision, "commit needs a revision, such as HEAD~1");
   for (const name of positionals) {
     check([...defaultSections, ...extraSections].includes(name), `unknown section: ${name}`);
   }
   const { server } = values;
   check([undefined, "portal", "baseline"].includes(server), `unknown server: ${server}`);
+  const baseline = isCommit ? "commit" : "peer";
+  const roles = server ? [{ baseline, portal: "portal" }[server]] : [baseline, "portal"];
+  if (values.beside) roles.push("commit");
+  if (values.publish) {
+    check(!server && !values.quick, "--publish cannot be combined with --server or --quick");
+    check(
+      isCommit ? positionals.join() === "overhead" : !positionals.includes("overhead"),
+      "the manual compares overhead with a commit, and every other section with its peer",
+    );
+  }
   const fallback = isCommit ? ["objects", "single-key"] : defaultSections;
   return {
     sections: positionals.length > 0 ? positionals : fallback,
     revision,
+    minutes: number("minutes", positionals.length > 0 ? undefined : defaultMinutes),
+    publishes: values.publish,
     keepsNode: values["this-node"],
     out: values.out ?? join(cache, isCommit ? "commit.md" : "results.md"),
     settings: {
       rounds: Math.ceil(number("rounds", values.quick ? 1 : 3)),
       scale: number("scale", values.quick ? 0.1 : 1),
       limitMb: number("limit-mb"),
-      server,
+      roles,
     },
   };
 }

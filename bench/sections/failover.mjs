@@ -1,6 +1,6 @@
 // Stops the leader of three members under write load. It measures the longest interval in which
 // neither follower acknowledges a write, and the slowest call of a caller that awaits each write
-// through a follower. The goal for that call is 300 ms.
+// through a follower.
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../test/support/etcd-client.mjs";
 

@@ -1,11 +1,13 @@
 // The workload of objects-tls.mjs with an I/O thread. It has no baseline of its own.
-import { enableUsers, runObjectWorkload } from "../support/object-workload.mjs";
+import { enableUsers, setUpObjects } from "../support/object-workload.mjs";
 
+export { runObjectRound as run } from "../support/object-workload.mjs";
 export const title = "Objects with users, mutual TLS and `--io-threads 1`";
 export const isPortalOnly = true;
+export const isConcurrent = true;
 
-export async function run(context) {
+export async function setUp(context) {
   const store = await context.start({ tls: "mutual", args: ["--io-threads=1"] });
   await enableUsers(store);
-  await runObjectWorkload(context, store, { objects: 100_000, updateMs: 5_000 });
+  return setUpObjects(context, store, 100_000);
 }

@@ -1,10 +1,12 @@
 // The object workload over mutual TLS. The client's certificate names its user.
-import { enableUsers, runObjectWorkload } from "../support/object-workload.mjs";
+import { enableUsers, setUpObjects } from "../support/object-workload.mjs";
 
+export { runObjectRound as run } from "../support/object-workload.mjs";
 export const title = "Objects with users and mutual TLS";
+export const isConcurrent = true;
 
-export async function run(context) {
+export async function setUp(context) {
   const store = await context.start({ tls: "mutual" });
   await enableUsers(store);
-  await runObjectWorkload(context, store, { objects: 100_000, updateMs: 5_000 });
+  return setUpObjects(context, store, 100_000);
 }

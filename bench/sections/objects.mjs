@@ -1,8 +1,10 @@
 // The object workload on one member.
-import { runObjectWorkload } from "../support/object-workload.mjs";
+import { setUpObjects } from "../support/object-workload.mjs";
 
+export { runObjectRound as run } from "../support/object-workload.mjs";
 export const title = "Objects on one member";
+export const isConcurrent = true;
 
-export async function run(context) {
-  await runObjectWorkload(context, await context.start(), { objects: 100_000, updateMs: 10_000 });
+export async function setUp(context) {
+  return setUpObjects(context, await context.start(), 100_000);
 }

@@ -23,11 +23,14 @@ const objectsPerTxn = 100;
 const keyOf = (index) => `${keyPrefix}web-${index % objects}`;
 const put = (index) => op.put(keyOf(index), randomBytes(3_000));
 
-export async function run({ start, scaled, record }) {
-  // The first server must not pay for the client's own unoptimized code.
+/** Warms up the client, so that the first server does not pay for its unoptimized code. */
+export async function setUp({ start, scaled }) {
   const practice = await start();
   await drive({ inFlight: 8, count: scaled(3_000) }, (await openWorkload(practice)).write);
   await practice.stop();
+}
+
+export async function run({ start, scaled, record }) {
   for (const { name, size, perSecond } of loads) {
     const store = await start({ size });
     const workload = await openWorkload(store);
@@ -92,7 +95,7 @@ export async function writeAtRandom(write, perSecond, durationMs) {
   return Promise.all(writes);
 }
 
-async function measurePhase(store, write, perSecond, durationMs) {
+export async function measurePhase(store, write, perSecond, durationMs) {
   let timesMs;
   const { cpuMicros } = await measure(store, async () => {
     timesMs = await writeAtRandom(write, perSecond, durationMs);

@@ -1,32 +1,34 @@
 // Measures a restore: the time from the start of `snapshot restore` until a member serves the data.
-// Each server restores the snapshot that it saved in the first round, with its own tools.
+// Each server restores the snapshot that it saved before the first round, with its own tools.
 import assert from "node:assert/strict";
-import { existsSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { allKeys } from "../../dist/src/index.js";
 import { binary } from "../../test/interop/binaries.mjs";
 import { capture } from "../support/h2load.mjs";
 import { elapsedMs } from "../support/measure.mjs";
-import { putRandomKeys, putsPerTxn } from "../support/random-keys.mjs";
+import { millionKeys } from "../support/million-keys.mjs";
 
 export const title = "A restore";
 
-export async function run({ server, folder, start, scaled, record }) {
-  const keys = scaled(1_000_000 / putsPerTxn) * putsPerTxn;
+export async function setUp(context) {
+  const { server, folder, start } = context;
+  const { keys, dataDir } = await millionKeys(context);
   const isEtcd = server.name === "etcd";
   const snapshot = (tool, ...words) =>
     capture(isEtcd ? binary(tool) : server.command.at(-2), ["snapshot", ...words]);
   const pathOf = (name) => join(folder, `${server.name} ${name}`);
   const formats = { "a snapshot": [], ...(!isEtcd && { "an archive": ["--archive"] }) };
-  if (!existsSync(pathOf("a snapshot"))) {
-    const store = await start();
-    await putRandomKeys(store.client(), keys);
-    const endpoints = `--endpoints=${store.members[0].endpoint}`;
-    for (const [format, flags] of Object.entries(formats))
-      await snapshot("etcdctl", "save", pathOf(format), endpoints, ...flags);
-    await store.stop();
-  }
-  for (const format of Object.keys(formats)) {
+  const store = await start({ dataDir });
+  const endpoints = `--endpoints=${store.members[0].endpoint}`;
+  for (const [format, flags] of Object.entries(formats))
+    await snapshot("etcdctl", "save", pathOf(format), endpoints, ...flags);
+  await store.stop();
+  return { keys, formats: Object.keys(formats), snapshot, pathOf };
+}
+
+export async function run({ start, record }, { keys, formats, snapshot, pathOf }) {
+  for (const format of formats) {
     const dataDir = pathOf("restored");
     const restoreMs = await elapsedMs(() =>
       snapshot("etcdutl", "restore", pathOf(format), `--data-dir=${dataDir}`),

@@ -24,6 +24,17 @@ export function describeMachine() {
   ];
 }
 
+/** Returns a function that reports the percentage of CPU time that the hypervisor has withheld since. */
+export function watchSteal() {
+  // The eighth counter is the steal time, and the later ones repeat parts of the first two.
+  const read = () => readFileSync("/proc/stat", "utf8").split(/\s+/, 9).slice(1);
+  const before = read();
+  return () => {
+    const ticks = read().map((count, at) => count - before[at]);
+    return Math.round((100 * ticks[7]) / ticks.reduce((sum, count) => sum + count));
+  };
+}
+
 /** Returns the median time, in microseconds, to overwrite 4 KiB in place and call fdatasync. */
 export function syncMicros() {
   const folder = mkdtempSync(join(tmpdir(), "bench-sync-"));

@@ -95,6 +95,24 @@ export function inTurn(work) {
   return lastTurn;
 }
 
+/**
+ * Like `measure`, for `work` that runs once in each of `turns` turns and resolves to { count }. The
+ * rate covers only these turns, and the CPU time also covers the waits between them.
+ */
+export async function measureInTurns(store, turns, work) {
+  // The other servers first finish their turns of the previous row.
+  await inTurn(() => {});
+  const { rate, cpuMicros, mainMicros, memoryMiB } = await measure(store, async () => {
+    let [count, ms] = [0, 0];
+    const takeTurn = async () => {
+      count += (await work()).count;
+    };
+    for (let turn = 0; turn < turns; turn += 1) ms += await inTurn(() => elapsedMs(takeTurn));
+    return { count, rate: (1000 * count) / ms };
+  });
+  return { rate, cpuMicros, mainMicros, memoryMiB };
+}
+
 function totalCpuSeconds(pids) {
   return pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
 }

@@ -1,41 +1,64 @@
 // The headline workload, which uses a store as a Kubernetes API server does. It creates objects of
 // 3 kB, updates them by compare-and-swap while two watchers receive previous values and the history
 // is compacted, reads them at random, and lists them in pages.
+//
+// All servers run at once and take turns, so that they meet the same changes in the machine's speed.
+// A turn of writes lasts until the server's background work has ended. That work counts as the CPU
+// time of these writes, and does not slow the next server.
 import assert from "node:assert/strict";
 import { randomBytes, randomInt, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { compare, op, prefix } from "../../dist/src/index.js";
-import { drive, measure, settle } from "./measure.mjs";
+import { drive, inTurn, measure, measureInTurns, settle } from "./measure.mjs";
 
 const keyPrefix = "/registry/pods/";
 const valueBytes = 3_000;
 const inFlight = 200;
 const pageSize = 500;
-const compactionIntervalMs = 10_000;
+const createTurns = 5;
+const updateMs = 5_000;
+const readTurns = 8;
+const getTurnMs = 300;
+const warmUpMs = 2_000;
 const catchUpLimitMs = 60_000;
 /** Values are random slices of this pool, so they do not compress. */
 const pool = randomBytes(1 << 20);
 
-/** Runs every phase on `store`. Each update phase lasts `updateMs`. */
-export async function runObjectWorkload({ record, scaled, defer }, store, { objects, updateMs }) {
-  const workload = new ObjectWorkload(store, Math.max(inFlight, scaled(objects)));
-  const phase = async (row, work) => record(row, await measure(store, work));
-  await phase("Create", () => workload.create());
-  const watchers = await Watchers.start(store);
+/** Creates the objects, with one sample for each turn, and warms up the server and the clients. */
+export async function setUpObjects({ record, scaled, defer }, store, objects) {
+  const perTurn = Math.max(inFlight, scaled(objects / createTurns));
+  const workload = await inTurn(() => new ObjectWorkload(store, perTurn * createTurns));
+  for (let turn = 0; turn < createTurns; turn += 1)
+    record("Create", await writeInTurn(store, () => workload.create(perTurn)));
+  const watchers = await inTurn(() => Watchers.start(store));
   defer(() => watchers.stop());
-  const durationMs = scaled(updateMs);
-  await settle(store);
-  await phase("Update, 2,000 per second", () =>
-    workload.update(watchers, { durationMs, perSecond: 2_000 }),
-  );
-  await phase("Update, full speed", () => workload.update(watchers, { durationMs }));
-  await watchers.stop();
-  // A compaction that is still running must not be charged to the reads.
-  await settle(store, 20_000);
-  await phase("Get, random", () => workload.get(scaled(3_000)));
-  await phase(`List, pages of ${pageSize}`, () => workload.list(scaled(2_000)));
+  // The first second of gets has half the later rate, while both sides compile code and fill caches.
+  await inTurn(() => workload.get(scaled(warmUpMs)));
+  await writeInTurn(store, () => workload.update(watchers, scaled(warmUpMs)));
+  return { store, workload, watchers };
+}
+
+export async function runObjectRound({ record, scaled }, { store, workload, watchers }) {
+  record("Update", await writeInTurn(store, () => workload.update(watchers, scaled(updateMs))));
+  const get = () => workload.get(scaled(getTurnMs));
+  // The server has been idle during the other servers' updates.
+  await inTurn(get);
+  record("Get", await measureInTurns(store, readTurns, get));
+  const list = workload.list(readTurns);
+  record("List", await measureInTurns(store, readTurns, async () => (await list.next()).value));
+}
+
+function writeInTurn(store, write) {
+  const writeAndSettle = async () => {
+    const startedMs = performance.now();
+    const result = await write();
+    const rate = (1000 * result.count) / (performance.now() - startedMs);
+    await settle(store, 20_000);
+    return { ...result, rate };
+  };
+  return inTurn(() => measure(store, writeAndSettle));
 }
 
 export class ObjectWorkload {
@@ -43,6 +66,7 @@ export class ObjectWorkload {
   #compactor;
   #keys;
   #revisions;
+  #created = 0;
   #compacted = 0;
 
   constructor(store, objects) {
@@ -55,19 +79,15 @@ export class ObjectWorkload {
     this.#revisions = new Float64Array(objects);
   }
 
-  create() {
-    return drive({ inFlight, count: this.#keys.length }, (index, lane) => this.#swap(index, lane));
+  /** Creates the next `count` objects. */
+  create(count = this.#keys.length) {
+    return drive({ inFlight, count }, (_, lane) => this.#swap(this.#created++, lane));
   }
 
-  /** Updates random objects. The phase ends when the watchers have received every event. */
-  async update(watchers, pace) {
-    // The first compaction comes early enough that even a short phase pays for one.
-    const firstMs = Math.min(compactionIntervalMs, pace.durationMs) / 2;
-    const count = Math.ceil((pace.durationMs - firstMs) / compactionIntervalMs);
-    const compactions = sleep(firstMs).then(() =>
-      drive({ count, perSecond: 1000 / compactionIntervalMs }, () => this.#compact(watchers)),
-    );
-    const [result] = await Promise.all([this.swapRandom(pace), compactions]);
+  /** Updates random objects, with a compaction halfway, until the watchers have every event. */
+  async update(watchers, durationMs) {
+    const compaction = sleep(durationMs / 2).then(() => this.#compact(watchers));
+    const [result] = await Promise.all([this.swapRandom({ durationMs }), compaction]);
     await watchers.receive(result.count);
     return result;
   }
@@ -88,24 +108,22 @@ export class ObjectWorkload {
     });
   }
 
-  /** Lists all objects at least once. The count is of objects, and the latency is that of a page. */
-  async list(durationMs) {
-    const pagesPerList = Math.ceil(this.#keys.length / pageSize);
-    const all = { from: keyPrefix, to: "/registry/pods0" };
-    const endMs = performance.now() + durationMs;
-    const done = new AbortController();
-    let [range, options, listed] = [all, { limit: pageSize }, 0];
-    const { count, p99Ms } = await drive({ signal: done.signal }, async () => {
-      const page = await this.#clients[0].getAll(range, options);
-      listed += page.kvs.length;
-      options = { revision: page.revision, ...options };
-      range = page.more ? { ...all, from: `${page.kvs.at(-1).keyText}\0` } : all;
-      if (page.more) return;
-      options = { limit: pageSize };
-      if (performance.now() >= endMs) done.abort();
-    });
-    assert.equal(listed, (count / pagesPerList) * this.#keys.length);
-    return { count: listed, p99Ms };
+  /** Lists all objects at one revision, in `parts` steps. Each step yields its { count } of objects. */
+  async *list(parts) {
+    const total = this.#keys.length;
+    let [from, options, listed] = [keyPrefix, { limit: pageSize }, 0];
+    for (let part = 1; part <= parts; part += 1) {
+      const before = listed;
+      while (listed < (total * part) / parts) {
+        const page = await this.#clients[0].getAll({ from, to: "/registry/pods0" }, options);
+        assert.equal(page.kvs.length, Math.min(pageSize, total - listed));
+        listed += page.kvs.length;
+        assert.equal(page.more, listed < total);
+        options = { revision: page.revision, ...options };
+        from = `${page.kvs.at(-1).keyText}\0`;
+      }
+      yield { count: listed - before };
+    }
   }
 
   async #swap(index, lane) {

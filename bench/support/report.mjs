@@ -37,11 +37,9 @@ export function formatRatio(portal, etcd) {
 
 export function table(headings, rows) {
   const line = (cells) => `| ${cells.join(" | ")} |`;
-  return [
-    line(headings),
-    line(headings.map((_, index) => (index === 0 ? "---" : "---:"))),
-    ...rows.map(line),
-  ].join("\n");
+  return [line(headings), `|---|${"--:|".repeat(headings.length - 1)}`, ...rows.map(line)].join(
+    "\n",
+  );
 }
 
 export function writeTables(file, tables) {
