@@ -1,4 +1,4 @@
-// Generates the pages of docs/reference/ from the built code.
+// Generates the pages of docs/reference/ from the built code, and the benchmark tables from their results.
 //
 //     npm run docs               rewrites the pages
 //     npm run docs -- --check    writes nothing, and fails if a page is stale
@@ -7,22 +7,34 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { publishedFile, readResults } from "../../bench/support/results-file.mjs";
 import { ensureBuilt } from "../build.mjs";
 import { root } from "../support.mjs";
+import { layouts } from "./benchmark-layouts.mjs";
+import { fillTables } from "./benchmark-tables.mjs";
 
 /** Each page has a module NAME-page.mjs, whose `blocks` function returns its Markdown blocks. */
 const pages = ["flags", "commands", "metrics", "errors"];
 const notice = "<!-- Generated from the code by `npm run docs`. Do not edit. -->";
 
 const { check } = parseArgs({ options: { check: { type: "boolean" } } }).values;
+const results = readResults(publishedFile);
+for (const [page, tables] of Object.entries(layouts))
+  update(page, fillTables(readFileSync(join(root, page), "utf8"), tables, results));
 ensureBuilt();
 for (const name of pages) {
   // The modules import from dist/, so they can only be loaded after the build.
   const { blocks } = await import(`./${name}-page.mjs`);
   const text = `${[notice, ...(await blocks())].join("\n\n")}\n`;
-  const page = `docs/reference/${name}.md`;
+  update(`docs/reference/${name}.md`, text);
+}
+const { undocumentedExports } = await import("./undocumented-exports.mjs");
+for (const name of await undocumentedExports())
+  reportProblem(`${name} has no doc comment. Add one.`);
+
+function update(page, text) {
   const file = join(root, page);
-  if (existsSync(file) && readFileSync(file, "utf8") === text) continue;
+  if (existsSync(file) && readFileSync(file, "utf8") === text) return;
   if (check) {
     reportProblem(`${page} is stale. Run \`npm run docs\` and commit the result.`);
   } else {
@@ -30,9 +42,6 @@ for (const name of pages) {
     console.log(`wrote ${page}`);
   }
 }
-const { undocumentedExports } = await import("./undocumented-exports.mjs");
-for (const name of await undocumentedExports())
-  reportProblem(`${name} has no doc comment. Add one.`);
 
 function reportProblem(message) {
   console.error(message);

@@ -1,0 +1,241 @@
+// Says which results each table of docs/benchmarks.md and of the READMEs shows.
+//
+// A table has these fields:
+//
+//     heading      the heading of its first column
+//     rows         each is [label, section, row, figure]. The row defaults to the label.
+//     figures      the figures of every row; without them, each row shows its own figure or "value"
+//     section      instead of `rows`, shows every row of this section
+//     peer         the heading of the other server's columns (default "etcd")
+//     hasRatios    false shows the spread of each server's values instead of that of their ratio
+
+const speed = ["rate", "cpuMicros"];
+const objects = (section, suffix) =>
+  ["Create", "Update", "Get"].map((row) => [row + suffix, section, row]);
+const upkeep = (job, count = "1,000,000") => ["upkeep", `${job}, ${count} objects, ms of CPU`];
+const restore = (format) => ["restore", `Restoring ${format} and starting the member, s`];
+const outage = ["failover", "Write outage after `kill -9` of the leader, ms"];
+const kubernetes = ["kubernetes", "Create, update and list ConfigMaps, per write"];
+
+const page = {
+  throughput: {
+    heading: "Operation",
+    figures: speed,
+    rows: [
+      ...objects("objects", ""),
+      ["List", "objects"],
+      ...objects("objects-tls", ", with users and mutual TLS"),
+      ...objects("objects-cluster", ", on three members"),
+    ],
+  },
+  loads: {
+    heading: "Load",
+    figures: speed,
+    rows: [
+      ["Kubernetes API server", ...kubernetes],
+      ["etcd's `benchmark`: puts, 1,000 clients", "etcd-tool", "Put, 1,000 clients"],
+      ["etcd's `benchmark`: keep-alives", "etcd-tool", "Lease keep-alive, 100 clients"],
+      ["etcd's `benchmark`: events, 1,000 watchers", "etcd-tool", "Watch events, 1,000 watchers"],
+      ["`h2load`: puts, 1 client", "single-key", "Single key: Put, 1 × 1"],
+      ["`h2load`: puts, 100 clients", "single-key", "Single key: Put, 100 × 1"],
+    ],
+  },
+  embedded: {
+    heading: "Call",
+    section: "embedded",
+    peer: "SQLite",
+    figures: ["callMicros", "cpuMicros"],
+  },
+  "express-embedded": {
+    heading: "Embedded",
+    section: "express-embedded",
+    peer: "SQLite",
+    figures: ["rate"],
+  },
+  "express-server": {
+    heading: "With a server",
+    section: "express-server",
+    peer: "Redis",
+    figures: ["rate"],
+  },
+  tail: {
+    heading: "Writes",
+    section: "tail",
+    figures: ["p50Ms", "p99Ms", "p999Ms", "cpuMicros"],
+    hasRatios: false,
+  },
+  "new-cluster": {
+    heading: "Just after a start",
+    rows: [
+      ["Three members, 100 per second, first 15 s: p99, ms", "new-cluster", "First 15 s", "p99Ms"],
+      ["Three members, idle after a burst, CPU ms per second", "quiet", "Idle, CPU ms per second"],
+      ["20 puts per second, CPU ms per second", "quiet"],
+      ["Idle after a minute, CPU ms per second", "quiet"],
+      ...["first 15 s", "after 30 s"]
+        .map((when) => `One member, 300 per second, ${when}`)
+        .map((row) => [`${row}: p99, ms`, "paced", row, "p99Ms"]),
+    ],
+  },
+  memory: {
+    heading: "MiB per member",
+    rows: [
+      ["Own, while updating the objects", "objects", "Update", "memoryMiB"],
+      ["Own, while writing a million small keys", "many-keys", "Write the keys", "memoryMiB"],
+      [
+        "Resident, at 100 writes per second on three members",
+        "tail",
+        "Three members, 100 per second",
+        "residentMiB",
+      ],
+      [
+        "Resident, 11 s after a burst on one key",
+        "single-key",
+        "Resident memory with one key, 11 s later, MiB",
+      ],
+    ],
+  },
+  "many-keys": {
+    heading: "Task",
+    rows: [
+      ["Restart after `kill -9`, s", "many-keys"],
+      ["Count of all keys, ms", "many-keys"],
+      ["Full scan, s", "many-keys"],
+      ["Restore of a snapshot, until the member serves, s", ...restore("a snapshot")],
+      ["The same from an archive, s", ...restore("an archive")],
+      ["Compaction, CPU ms", ...upkeep("Compaction")],
+      ["The same with 100,000 objects, CPU ms", ...upkeep("Compaction", "100,000")],
+      ["Hash for a corruption check, CPU ms", ...upkeep("Hash for a corruption check")],
+      ["20 polls of status and metrics, CPU ms", ...upkeep("20 polls of status and metrics")],
+    ],
+  },
+  failover: {
+    heading: "Time, ms",
+    figures: ["value", "worst"],
+    rows: ["`kill -9`", "a graceful stop"]
+      .flatMap((how) => [`Write outage after ${how}`, `Slowest awaited write after ${how}`])
+      .map((label) => [label, "failover", `${label} of the leader, ms`]),
+  },
+  clients: {
+    heading: "Fault",
+    section: "clients",
+    figures: ["failedCalls", "slowestCallMs", "longestSilenceMs", "lostLeases"],
+    hasRatios: false,
+  },
+  floods: { heading: "Flood", section: "floods", figures: ["rate", "p99Ms"], hasRatios: false },
+  "large-cluster": {
+    heading: "Load and result",
+    hasRatios: false,
+    rows: [
+      ...["Objects of 3 kB", "Nodes", "Duration, s"].map((row) => [
+        row,
+        "large-cluster",
+        row,
+        "amount",
+      ]),
+      ["p99 of all writes, ms", "large-cluster"],
+      ["CPU time per write, µs", "large-cluster"],
+      ["Peak own memory, MiB", "large-cluster"],
+      ["Restart after kill -9, s", "large-cluster"],
+    ],
+  },
+  "front-door": { heading: "Load", section: "front-door", peer: "Caddy", figures: speed },
+  listing: {
+    heading: "Ten folders above a million keys",
+    rows: [
+      ["A listing, median of 11, ms", "listing", "Later listings, ms"],
+      ["The first listing, ms", "listing", "First listing of ten entries above 1,000,000 keys, ms"],
+      ["Whole command `portal ls`, ms", "listing"],
+      ["Whole command `portal du`, s", "listing"],
+    ],
+  },
+};
+
+/** The rows of the READMEs have an English and a Chinese label. */
+const besideEtcd = [
+  [
+    [
+      "CPU time to update an object of 3 kB under watchers, µs",
+      "有监听者时更新一个 3 kB 对象的 CPU 时间，µs",
+    ],
+    "objects",
+    "Update",
+    "cpuMicros",
+  ],
+  [
+    ["CPU time to read such an object, µs", "读取这样一个对象的 CPU 时间，µs"],
+    "objects",
+    "Get",
+    "cpuMicros",
+  ],
+  [
+    [
+      "CPU time per write from a real Kubernetes API server, µs",
+      "真实的 Kubernetes API server 每次写入的 CPU 时间，µs",
+    ],
+    ...kubernetes,
+    "cpuMicros",
+  ],
+  [
+    [
+      "p99 latency at 100 writes per second on one member, ms",
+      "单个成员每秒 100 次写入时的 p99 延迟，ms",
+    ],
+    "tail",
+    "One member, 100 per second",
+    "p99Ms",
+  ],
+  [
+    ["The same on three members, ms", "三个成员时的同一指标，ms"],
+    "tail",
+    "Three members, 100 per second",
+    "p99Ms",
+  ],
+  [
+    ["The same in their first 15 s, ms", "三个成员启动后最初 15 s 的同一指标，ms"],
+    "new-cluster",
+    "First 15 s",
+    "p99Ms",
+  ],
+  [["Write outage when the leader is killed, ms", "leader 被杀掉后的写入中断时间，ms"], ...outage],
+  [
+    ["Restart with 1,000,000 keys, s", "存有 1,000,000 个键时的重启时间，s"],
+    "many-keys",
+    "Restart after `kill -9`, s",
+  ],
+  [["Full scan of these keys, s", "全量扫描这些键，s"], "many-keys", "Full scan, s"],
+  [["Restore of their snapshot, s", "恢复这些键的快照，s"], ...restore("a snapshot")],
+  [
+    [
+      "Anonymous memory while updating 100,000 objects, MiB",
+      "更新 100,000 个对象时的匿名内存，MiB",
+    ],
+    "objects",
+    "Update",
+    "memoryMiB",
+  ],
+];
+const besideSqlite = [
+  [["Durable put, µs", "持久化写入，µs"], "embedded", "Put", "callMicros"],
+  [
+    ["The same, writing on the main thread, µs", "在主线程上写入时的同一指标，µs"],
+    "embedded",
+    "Put, writing on the main thread",
+    "callMicros",
+  ],
+  [["Get, µs", "读取，µs"], "embedded", "Get", "callMicros"],
+];
+
+/** Maps each file to its tables, by the names in their markers. */
+export const layouts = {
+  "docs/benchmarks.md": page,
+  "README.md": readme(0, ["Lower is better", "Embedded, one call at a time"], "Ratio"),
+  "README.zh-CN.md": readme(1, ["越低越好", "嵌入式，逐个调用"], "比值"),
+};
+
+function readme(language, headings, ratioHeading) {
+  const translate = (rows) => rows.map(([labels, ...source]) => [labels[language], ...source]);
+  return {
+    etcd: { heading: headings[0], ratioHeading, rows: translate(besideEtcd) },
+    sqlite: { heading: headings[1], ratioHeading, rows: translate(besideSqlite), peer: "SQLite" },
+  };
+}
