@@ -18,14 +18,14 @@ import { imageNodeVersion, installed } from "../test/platforms/downloads.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { buildCommit } from "../tools/build-commit.mjs";
 import { fail, formatDuration, root, say } from "../tools/support.mjs";
-import { describeMachine, watchSteal } from "./support/machine.mjs";
+import { describeMachine, watchInterference } from "./support/machine.mjs";
 import { findRegressions, formatFigures, listFigures } from "./support/results.mjs";
 import { publishedFile, readResults, writeResults } from "./support/results-file.mjs";
 
 /** The sections of a default run, with about the seconds that three rounds of one server take. */
 const sectionSeconds = {
   embedded: 35,
-  objects: 85,
+  objects: 105,
   "new-cluster": 65,
   "many-keys": 85,
   restore: 55,
@@ -33,7 +33,7 @@ const sectionSeconds = {
   failover: 45,
 };
 const otherSectionSeconds = 80;
-const defaultMinutes = 17;
+const defaultMinutes = 18;
 const defaultSections = Object.keys(sectionSeconds);
 const extraSections = readdirSync(join(root, "bench/sections"))
   .map((file) => basename(file, ".mjs"))
@@ -49,7 +49,7 @@ Default sections: ${defaultSections.join(" ")}
 Other sections:   ${extraSections.join(" ")}
 
   --rounds N     number of rounds (default 3), and two more if a row's rounds disagree
-  --minutes N    add rounds only while the run fits into N minutes (${defaultMinutes} for the default sections)
+  --minutes N    omit extra rounds, and then sections, to end in N minutes (${defaultMinutes} in a default run)
   --beside REV   also measure this commit, and list the rows in which Portal is worse
   --publish      replace the measured sections in bench/results.json, for \`npm run docs\`
   --scale X      multiply sizes and durations by X (default 1)
@@ -81,8 +81,9 @@ const parts = [
     .join("\n"),
 ];
 mkdirSync(dirname(out), { recursive: true });
+const endMs = Date.now() + 60_000 * (minutes ?? Infinity);
 for (const [index, section] of sections.entries()) {
-  parts.push(await runSection(section, deadlineOfFirst(sections.slice(index))));
+  parts.push(await runSection(section, endMs - estimateMs(sections.slice(index + 1))));
   writeFileSync(out, formatReport());
   writeResults(`${out}.json`, results);
 }
@@ -116,22 +117,23 @@ function describeOrigin() {
   };
 }
 
-/** Returns the time at which the first of these sections must end to leave enough for the others. */
-function deadlineOfFirst([, ...later]) {
-  if (minutes === undefined) return undefined;
-  const seconds = later.reduce(
+/** Estimates the duration of these sections without extra rounds. */
+function estimateMs(names) {
+  const seconds = names.reduce(
     (sum, name) => sum + (sectionSeconds[name] ?? otherSectionSeconds),
     0,
   );
-  const reservedMs =
-    1000 * seconds * settings.roles.length * settings.scale * (settings.rounds / 3);
-  return performance.timeOrigin + startedMs + minutes * 60_000 - reservedMs;
+  return 1000 * seconds * settings.roles.length * settings.scale * (settings.rounds / 3);
 }
 
-/** Runs a section, keeps its results, and returns its Markdown. */
+/** Runs a section, keeps its results, and returns its Markdown. Extra rounds must end by `deadline`. */
 async function runSection(section, deadline) {
+  if (Date.now() + estimateMs([section]) > endMs) {
+    process.exitCode = 1;
+    return `## ${section}\n\n**Skipped, because it would not end within --minutes ${minutes}.**`;
+  }
   const file = join(sharedFolder, `${section}.json`);
-  const [sectionStartedMs, readSteal] = [performance.now(), watchSteal()];
+  const [sectionStartedMs, readInterference] = [performance.now(), watchInterference()];
   const job = JSON.stringify({ ...settings, section, checkout, file, sharedFolder, deadline });
   const child = spawn(process.execPath, [join(root, "bench/run-section.mjs"), job], {
     stdio: "inherit",
@@ -144,13 +146,13 @@ async function runSection(section, deadline) {
   const saved = existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {};
   const { title = section, skipReason, servers = {}, rows = {}, failedRoles = [] } = saved;
   if (skipReason) return `## ${title}\n\nSkipped. ${skipReason}`;
-  const stealPercent = readSteal();
-  results[section] = { ...origin, stealPercent, servers, rows };
+  const { stealPercent, reclaimedPages } = readInterference();
+  results[section] = { ...origin, stealPercent, reclaimedPages, servers, rows };
   // The manual does not show the commit of `--beside`, so its failure spoils no table.
   const isComplete = status === 0 && failedRoles.every((role) => role === "commit" && servers.peer);
   if (publishes && isComplete)
     writeResults(publishedFile, { ...readResults(publishedFile), [section]: results[section] });
-  const text = `## ${title}\n\nSteal time: ${stealPercent}%\n\n${formatFigures(listFigures(rows), servers)}`;
+  const text = `## ${title}\n\nSteal time: ${stealPercent}%. Pages reclaimed from the cache: ${reclaimedPages}.\n\n${formatFigures(listFigures(rows), servers)}`;
   if (status === 0 && failedRoles.length === 0) return text;
   process.exitCode = 1;
   return `${text}\n\n**This section failed, so its figures are incomplete.** The log has the cause.`;

@@ -5,7 +5,8 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { drive, settle } from "../support/measure.mjs";
-import { forEachFile, millionKeys, scan } from "../support/million-keys.mjs";
+import { millionKeys, scan } from "../support/million-keys.mjs";
+import { evictFiles, loadFiles } from "../support/page-cache.mjs";
 import { randomKey } from "../support/random-keys.mjs";
 import { p99 } from "../support/report.mjs";
 
@@ -14,6 +15,7 @@ export const title = "Cold data";
 export async function run(context) {
   const { start, defer, scaled, record } = context;
   const { keys, dataDir } = await millionKeys(context);
+  loadFiles(dataDir);
   const store = await start({ dataDir });
   const [{ endpoint }] = store.members;
   const client = store.client();
@@ -32,8 +34,7 @@ export async function run(context) {
     "during a cold scan": () => scan(client, keys, performance.now() + durationMs),
   };
   for (const [when, load] of Object.entries(loads)) {
-    // This evicts each file from the page cache, except for pages that a process has mapped.
-    forEachFile(dataDir, "dd", "if={}", "iflag=nocache", "count=0");
+    evictFiles(dataDir);
     probe.postMessage("start");
     await load();
     probe.postMessage("stop");

@@ -1,4 +1,5 @@
 // The workload of objects-tls.mjs with an I/O thread. It has no baseline of its own.
+import { inTurn } from "../support/measure.mjs";
 import { enableUsers, setUpObjects } from "../support/object-workload.mjs";
 
 export { runObjectRound as run } from "../support/object-workload.mjs";
@@ -7,7 +8,7 @@ export const isPortalOnly = true;
 export const isConcurrent = true;
 
 export async function setUp(context) {
-  const store = await context.start({ tls: "mutual", args: ["--io-threads=1"] });
-  await enableUsers(store);
+  const store = await inTurn(() => context.start({ tls: "mutual", args: ["--io-threads=1"] }));
+  await inTurn(() => enableUsers(store));
   return setUpObjects(context, store, 100_000);
 }

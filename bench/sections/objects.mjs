@@ -1,4 +1,5 @@
 // The object workload on one member.
+import { inTurn } from "../support/measure.mjs";
 import { setUpObjects } from "../support/object-workload.mjs";
 
 export { runObjectRound as run } from "../support/object-workload.mjs";
@@ -6,5 +7,5 @@ export const title = "Objects on one member";
 export const isConcurrent = true;
 
 export async function setUp(context) {
-  return setUpObjects(context, await context.start(), 100_000);
+  return setUpObjects(context, await inTurn(() => context.start()), 100_000);
 }

@@ -8,6 +8,7 @@ import { binary } from "../../test/interop/binaries.mjs";
 import { capture } from "../support/h2load.mjs";
 import { elapsedMs } from "../support/measure.mjs";
 import { millionKeys } from "../support/million-keys.mjs";
+import { loadFiles } from "../support/page-cache.mjs";
 
 export const title = "A restore";
 
@@ -19,6 +20,7 @@ export async function setUp(context) {
     capture(isEtcd ? binary(tool) : server.command.at(-2), ["snapshot", ...words]);
   const pathOf = (name) => join(folder, `${server.name} ${name}`);
   const formats = { "a snapshot": [], ...(!isEtcd && { "an archive": ["--archive"] }) };
+  loadFiles(dataDir);
   const store = await start({ dataDir });
   const endpoints = `--endpoints=${store.members[0].endpoint}`;
   for (const [format, flags] of Object.entries(formats))
@@ -30,6 +32,7 @@ export async function setUp(context) {
 export async function run({ start, record }, { keys, formats, snapshot, pathOf }) {
   for (const format of formats) {
     const dataDir = pathOf("restored");
+    loadFiles(pathOf(format));
     const restoreMs = await elapsedMs(() =>
       snapshot("etcdutl", "restore", pathOf(format), `--data-dir=${dataDir}`),
     );

@@ -11,6 +11,7 @@ import {
 } from "node:fs";
 import { availableParallelism, cpus, release, tmpdir, totalmem } from "node:os";
 import { join } from "node:path";
+import { reclaimedPages } from "./page-cache.mjs";
 import { median } from "./report.mjs";
 
 const syncSamples = 200;
@@ -24,14 +25,18 @@ export function describeMachine() {
   ];
 }
 
-/** Returns a function that reports the percentage of CPU time that the hypervisor has withheld since. */
-export function watchSteal() {
+/**
+ * Returns a function that reports how the machine has interfered since this call: the share of CPU
+ * time that the hypervisor withheld, and the number of pages reclaimed from the page cache.
+ */
+export function watchInterference() {
   // The eighth counter is the steal time, and the later ones repeat parts of the first two.
-  const read = () => readFileSync("/proc/stat", "utf8").split(/\s+/, 9).slice(1);
-  const before = read();
+  const readTicks = () => readFileSync("/proc/stat", "utf8").split(/\s+/, 9).slice(1);
+  const [ticksBefore, pagesBefore] = [readTicks(), reclaimedPages()];
   return () => {
-    const ticks = read().map((count, at) => count - before[at]);
-    return Math.round((100 * ticks[7]) / ticks.reduce((sum, count) => sum + count));
+    const ticks = readTicks().map((count, at) => count - ticksBefore[at]);
+    const stealPercent = Math.round((100 * ticks[7]) / ticks.reduce((sum, count) => sum + count));
+    return { stealPercent, reclaimedPages: reclaimedPages() - pagesBefore };
   };
 }
 

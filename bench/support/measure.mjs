@@ -95,6 +95,14 @@ export function inTurn(work) {
   return lastTurn;
 }
 
+/** Like `inTurn`, with the store's files in the page cache. */
+export function inCachedTurn(store, work) {
+  return inTurn(() => {
+    store.reloadFiles();
+    return work();
+  });
+}
+
 /**
  * Like `measure`, for `work` that runs once in each of `turns` turns and resolves to { count }. The
  * rate covers only these turns, and the CPU time also covers the waits between them.
@@ -107,7 +115,8 @@ export async function measureInTurns(store, turns, work) {
     const takeTurn = async () => {
       count += (await work()).count;
     };
-    for (let turn = 0; turn < turns; turn += 1) ms += await inTurn(() => elapsedMs(takeTurn));
+    for (let turn = 0; turn < turns; turn += 1)
+      ms += await inCachedTurn(store, () => elapsedMs(takeTurn));
     return { count, rate: (1000 * count) / ms };
   });
   return { rate, cpuMicros, mainMicros, memoryMiB };

@@ -1,14 +1,13 @@
 // Provides a data directory with a million keys that were written in random order. Each server writes
 // it once per run, and the sections that use it must not change the keys.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { allKeys } from "../../dist/src/index.js";
 import { measure, settle } from "./measure.mjs";
 import { putRandomKeys, putsPerTxn } from "./random-keys.mjs";
 
-/** Resolves to { keys, dataDir, figures }, with the figures of the writes. The files are in the page cache. */
+/** Resolves to { keys, dataDir, figures }, with the figures of the writes. */
 export async function millionKeys({ server, sharedFolder, start, scaled }) {
   const keys = scaled(1_000_000 / putsPerTxn) * putsPerTxn;
   const dataDir = join(sharedFolder, `keys-${server.role}`);
@@ -21,13 +20,7 @@ export async function millionKeys({ server, sharedFolder, start, scaled }) {
     await store.stop();
     writeFileSync(figuresFile, JSON.stringify(figures));
   }
-  forEachFile(dataDir, "cat", "{}");
   return { keys, dataDir, figures: JSON.parse(readFileSync(figuresFile, "utf8")) };
-}
-
-/** Runs a command for each file, whose path replaces "{}". */
-export function forEachFile(directory, ...command) {
-  execFileSync("find", [directory, "-type", "f", "-exec", ...command, ";"], { stdio: "ignore" });
 }
 
 /** Streams all keys with their values, or stops at the time `endMs`. */

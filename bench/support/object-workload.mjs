@@ -11,7 +11,7 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { compare, op, prefix } from "../../dist/src/index.js";
-import { drive, inTurn, measure, measureInTurns, settle } from "./measure.mjs";
+import { drive, inCachedTurn, inTurn, measure, measureInTurns, settle } from "./measure.mjs";
 
 const keyPrefix = "/registry/pods/";
 const valueBytes = 3_000;
@@ -35,7 +35,7 @@ export async function setUpObjects({ record, scaled, defer }, store, objects) {
   const watchers = await inTurn(() => Watchers.start(store));
   defer(() => watchers.stop());
   // The first second of gets has half the later rate, while both sides compile code and fill caches.
-  await inTurn(() => workload.get(scaled(warmUpMs)));
+  await inCachedTurn(store, () => workload.get(scaled(warmUpMs)));
   await writeInTurn(store, () => workload.update(watchers, scaled(warmUpMs)));
   return { store, workload, watchers };
 }
@@ -44,7 +44,7 @@ export async function runObjectRound({ record, scaled }, { store, workload, watc
   record("Update", await writeInTurn(store, () => workload.update(watchers, scaled(updateMs))));
   const get = () => workload.get(scaled(getTurnMs));
   // The server has been idle during the other servers' updates.
-  await inTurn(get);
+  await inCachedTurn(store, get);
   record("Get", await measureInTurns(store, readTurns, get));
   const list = workload.list(readTurns);
   record("List", await measureInTurns(store, readTurns, async () => (await list.next()).value));
@@ -58,7 +58,7 @@ function writeInTurn(store, write) {
     await settle(store, 20_000);
     return { ...result, rate };
   };
-  return inTurn(() => measure(store, writeAndSettle));
+  return inCachedTurn(store, () => measure(store, writeAndSettle));
 }
 
 export class ObjectWorkload {

@@ -2,6 +2,7 @@
 //
 //     command, commit, machine   how, on which code and where it ran
 //     stealPercent               the share of CPU time that the hypervisor withheld meanwhile
+//     reclaimedPages             the pages that the kernel removed from its page cache meanwhile
 //     servers                    the name of the server in each role: "peer", "portal" or "commit"
 //     rows                       `rows[row][figure][role]` lists the samples in the order of the rounds
 //     isSummary                  true if only medians were kept, or only a `ratio` with its spread.

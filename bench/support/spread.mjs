@@ -10,14 +10,14 @@ export const maxSpread = 1.25;
 const extraRounds = 2;
 
 /**
- * Returns the median of the samples, and their spread from `low` to `high`. From five samples on,
- * the spread omits the lowest and the highest. A single sample has no spread.
+ * Returns the median of the samples, and their spread from `low` to `high`. The spread omits just
+ * under a quarter at each end: none of three samples, and one of five. A single sample has no spread.
  */
 export function summarize(samples = []) {
   const sorted = samples.filter(Number.isFinite).sort((a, b) => a - b);
   if (sorted.length < 2) return { median: median(sorted) };
-  const kept = sorted.length < 5 ? sorted : sorted.slice(1, -1);
-  return { median: median(sorted), low: kept[0], high: kept.at(-1) };
+  const omitted = Math.floor((sorted.length - 1) / 4);
+  return { median: median(sorted), low: sorted[omitted], high: sorted.at(-1 - omitted) };
 }
 
 /** Summarizes each round's `ours / theirs`. Returns undefined if a side is missing or has a zero. */

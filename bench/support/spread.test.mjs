@@ -4,10 +4,11 @@ import { disagrees, roundsToAdd, summarize } from "./spread.mjs";
 
 const flat = [100, 100, 100, 100, 100];
 
-test("the spread omits both extremes from five samples on", () => {
+test("the spread omits just under a quarter at each end", () => {
   expect(summarize([7])).toEqual({ median: 7 });
   expect(summarize([9, 1, 20, 3])).toEqual({ median: 6, low: 1, high: 20 });
   expect(summarize([9, 1, 20, 3, 4])).toEqual({ median: 4, low: 3, high: 9 });
+  expect(summarize([1, 2, 3, 4, 5, 6, 7, 8, 9])).toEqual({ median: 5, low: 3, high: 7 });
 });
 
 test.for([

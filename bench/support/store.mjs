@@ -10,6 +10,7 @@ import { Client } from "../../dist/src/index.js";
 import { connect } from "../../test/support/etcd-client.mjs";
 import { freePorts } from "../../test/support/free-ports.mjs";
 import { spawnServer } from "../../test/support/servers.mjs";
+import { fileReloader } from "./page-cache.mjs";
 
 const readyTimeoutMs = 300_000;
 
@@ -28,6 +29,7 @@ export class Store {
     this.#command = command;
     this.#options = { size: 1, args: [], ...options };
     this.folder = mkdtempSync(join(parentFolder, "store-"));
+    this.reloadFiles = fileReloader(this.folder);
   }
 
   get pids() {
