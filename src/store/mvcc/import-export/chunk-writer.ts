@@ -1,5 +1,6 @@
 // Appends imported changes to history chunks, splitting them by the same rule as a memtable.
 
+import { RangeCopier } from "../../../base/range-copier.ts";
 import { maxChangeHeaderBytes, maxChunkBytes, writeChangeHeader } from "../tables/history-chunk.ts";
 import { isWorthPacking, packImportedChunk } from "../tables/packed-chunk.ts";
 import { type Location, revisionKey } from "../tables/row-codec.ts";
@@ -19,6 +20,7 @@ export class ChunkWriter {
   sizeBytes = 0;
   #chunks: ChunkRow[] = [];
   #slab: Buffer = Buffer.alloc(0);
+  readonly #copier = new RangeCopier();
   #at = 0;
   #chunkStart = 0;
   #changes = 0;
@@ -46,7 +48,7 @@ export class ChunkWriter {
       replaced,
       size,
     );
-    this.#at += source.copy(slab, this.#at, start, end);
+    this.#at = this.#copier.copy(source, start, end, slab, this.#at);
     this.#changes++;
   }
 

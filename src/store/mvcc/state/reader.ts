@@ -5,7 +5,7 @@
 // Nothing may be written during a call to `walk`. Any writes are allowed between two calls to
 // `page`.
 
-import { emptyBytes } from "../../../base/bytes.ts";
+import { copyRange, emptyBytes } from "../../../base/bytes.ts";
 import type { SortedKeys } from "../../../base/collections/sorted-keys.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
@@ -17,7 +17,7 @@ import { CurrentTable } from "../tables/current-table.ts";
 import { successor } from "../tables/folded-keys.ts";
 import { ChunkReader, maxChunkBytes } from "../tables/history-chunk.ts";
 import { isBelow, type KeySpan, minEnd } from "../tables/key-span.ts";
-import { isPacked, unpackChunk } from "../tables/packed-chunk.ts";
+import { isPacked, unpackChunk, unpackRange } from "../tables/packed-chunk.ts";
 import {
   type KeyMeta,
   type Location,
@@ -234,11 +234,13 @@ export class Reader implements ValueSource {
   cacheVersions(versions: readonly Location[]): void {
     const { chunkMain, chunkSub } = versions[0] as Location;
     writeRevisionKey(this.#chunkKey, 0, chunkMain, chunkSub);
-    const stored = this.#backend.view("history", this.#chunkKey);
-    if (!stored || stored.length > maxChunkBytes) return;
-    const bytes = unpackChunk(stored, chunkMain, this.#cachedChunk, versions);
-    if (bytes === stored) this.#cachedChunk.set(stored.subarray(0, stored.length));
-    this.#chunk.reset(this.#cachedChunk, 0, bytes.length, chunkMain, chunkSub);
+    const row = locate(this.#backend, "history", this.#chunkKey, true);
+    if (!row || row.valueEnd - row.valueStart > maxChunkBytes) return;
+    const { bytes, valueStart, valueEnd } = row;
+    const length = isPacked(bytes, valueStart)
+      ? unpackRange(bytes, valueStart, valueEnd, chunkMain, this.#cachedChunk, versions)
+      : copyRange(bytes, valueStart, valueEnd, this.#cachedChunk, 0);
+    this.#chunk.reset(this.#cachedChunk, 0, length, chunkMain, chunkSub);
   }
 
   /** Discards the cached chunk, which may still contain changes that compaction has removed. */
@@ -312,7 +314,7 @@ export class Reader implements ValueSource {
   }
 }
 
-function missingChange({ main }: Location): StatusError {
+export function missingChange({ main }: Location): StatusError {
   const problem = `the change at revision ${main} is missing from its history`;
   return new StatusError(
     Status.DATA_LOSS,

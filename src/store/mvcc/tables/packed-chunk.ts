@@ -14,6 +14,7 @@
 
 import { copyRange, emptyBytes, sharedBytes } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
+import { RangeCopier } from "../../../base/range-copier.ts";
 import { KeyValueView, keyValueSize, writeKeyHead, writeNumbers } from "../../../wire/key-value.ts";
 import { ChunkReader, maxChunkBytes, writeChangeHeader } from "./history-chunk.ts";
 import { type Location, RowReader } from "./row-codec.ts";
@@ -68,6 +69,8 @@ interface Revision {
 const chunk = new ChunkReader();
 const keyValue = new KeyValueView();
 const reader = new RowReader(emptyBytes);
+const packCopier = new RangeCopier();
+const unpackCopier = new RangeCopier();
 const fields = Array.from({ length: fieldCount }, () => 0) as Fields;
 const before = Array.from({ length: fieldCount }, () => 0);
 const packed = Buffer.allocUnsafeSlow(2 * maxChunkBytes);
@@ -96,7 +99,7 @@ export function packChunk(plain: Buffer, chunkMain: number): Buffer {
     readHead(main, sub);
     at = copyRange(plain, keyStart + shared, keyEnd, packed, writeDifferences(at));
     const restStart = chunk.keyValueEnd - fields[Field.tailBytes] - fields[Field.valueBytes];
-    at = copyRange(plain, restStart, chunk.keyValueEnd, packed, at);
+    at = packCopier.copy(plain, restStart, chunk.keyValueEnd, packed, at);
     if (at >= plain.length) return plain;
   }
   return Buffer.from(packed.subarray(0, at));
@@ -119,11 +122,23 @@ export function unpackChunk(
   only?: readonly Revision[],
 ): Buffer {
   if (!isPacked(stored, 0)) return stored;
-  fields.fill(0);
-  reader.source = stored;
-  reader.at = 1;
-  let [at, main, sub, firstStart, found] = [0, chunkMain, -1, -1, 0];
-  while (reader.at < stored.length) {
+  return target.subarray(0, unpackRange(stored, 0, stored.length, chunkMain, target, only));
+}
+
+/** Like `unpackChunk`, for the packed chunk at source[start, end). Returns the unpacked length. */
+export function unpackRange(
+  source: Buffer,
+  start: number,
+  end: number,
+  chunkMain: number,
+  target: Buffer,
+  only?: readonly Revision[],
+): number {
+  for (let i = 0; i < fieldCount; i++) fields[i] = 0;
+  reader.source = source;
+  reader.at = start + 1;
+  let at = 0;
+  for (let main = chunkMain, sub = -1, firstStart = -1, found = 0; reader.at < end; ) {
     readDifferences();
     main += fields[Field.step];
     sub = (fields[Field.step] === 0 ? sub + 1 : 0) + fields[Field.skipped];
@@ -136,7 +151,7 @@ export function unpackChunk(
     const ownKeyBytes = fields[Field.keyBytes] - fields[Field.sharedKeyBytes];
     reader.at += ownKeyBytes + fields[Field.valueBytes] + fields[Field.tailBytes];
   }
-  return target.subarray(0, at);
+  return at;
 }
 
 /**
@@ -265,7 +280,7 @@ function writeChange(
   at = copyRange(source, firstKeyStart, firstKeyStart + shared, target, at);
   at = copyRange(source, keyStart, keyEnd, target, at);
   at = writeNumbers(target, at, create, modRevision, version, valueBytes);
-  return copyRange(source, keyEnd, keyEnd + valueBytes + tailBytes, target, at);
+  return unpackCopier.copy(source, keyEnd, keyEnd + valueBytes + tailBytes, target, at);
 }
 
 function replaced(byMain: number, bySub: number): Location | undefined {
