@@ -47,6 +47,8 @@ export class RangeScan {
   #lastKey = "";
   #sort: RangeSort | undefined;
   #batch: ValueBatch | undefined;
+  /** While the batch supplies the keys, this is the span from which it was filled. */
+  #batchSpan: KeySpan | undefined;
   /** Size of the KeyValues that have been emitted from `#page`. */
   #pageBytes = 0;
 
@@ -90,6 +92,14 @@ export class RangeScan {
     other.#reader = this.#reader;
     other.#at = this.#at;
     other.#remaining = this.#remaining;
+    if (this.#batch && this.#batchSpan) {
+      other.#page = {
+        keys: [],
+        found: [],
+        rest: this.#from(this.#batch.takenKey, this.#batchSpan),
+      };
+      other.#at = 0;
+    }
     return other;
   }
 
@@ -132,17 +142,27 @@ export class RangeScan {
   }
 
   /** Leaves the count for the request that asks for the next page. */
-  #noteRemaining({ start, end }: KeySpan): void {
+  #noteRemaining(span: KeySpan): void {
     const { remainingCounts, currentRevision } = this.#state;
     // A running transaction can still change the keys of its own revision.
     if (this.revision > currentRevision) return;
-    const { limit = 0, sortOrder } = this.#options;
+    const { limit = 0 } = this.#options;
     // The last key is included, because some clients start the next page with it.
-    const rest =
-      sortOrder === SortOrder.descend
-        ? { start, end: successor(this.#lastKey) }
-        : { start: this.#lastKey, end };
-    remainingCounts.add(rest, this.revision, this.count - limit + 1);
+    remainingCounts.add(this.#from(this.#lastKey, span), this.revision, this.count - limit + 1);
+  }
+
+  /** Returns the part of a span that starts with `key`, in the direction of the scan. */
+  #from(key: string, { start, end }: KeySpan): KeySpan {
+    return this.#isBackwards ? { start, end: successor(key) } : { start: key, end };
+  }
+
+  /** Like `#from`, but excludes `key`. */
+  #after(key: string, { start, end }: KeySpan): KeySpan {
+    return this.#isBackwards ? { start, end: key } : { start: successor(key), end };
+  }
+
+  get #isBackwards(): boolean {
+    return !this.#options.sortTarget && this.#options.sortOrder === SortOrder.descend;
   }
 
   #runOne(key: string, visit: BytesVisitor): void {
@@ -180,13 +200,10 @@ export class RangeScan {
   }
 
   #pageOf(span: KeySpan, keys: number): Steps<Page> {
-    const { sortOrder, sortTarget } = this.#options;
-    const isBackwards = !sortTarget && sortOrder === SortOrder.descend;
-    return this.#state.page(span, keys, this.revision, isBackwards);
+    return this.#state.page(span, keys, this.revision, this.#isBackwards);
   }
 
   *#emitAll(visit: BytesVisitor): Steps {
-    const { stepKeys } = this.#state;
     for (let page = this.#page as Page, pages = 1; ; pages++) {
       while (this.#emitStep(page, visit)) {
         if (this.#needsPrefetch) yield* this.#prefetch(page);
@@ -195,12 +212,39 @@ export class RangeScan {
       if (this.more || !page.rest) return this.#batch?.release();
       yield;
       if (pages % pagesBeforeBatch === 0) this.#batch ??= this.#newBatch(page);
-      if (this.#batch?.needsFill)
-        yield* this.#batch.fill(page.rest, this.#remaining, (span) => this.#pageOf(span, stepKeys));
+      // A page follows every batch. It finds the end of the range, or the key beyond the limit.
+      const rest = this.#batch?.canFill
+        ? yield* this.#emitBatch(this.#batch, page.rest, visit)
+        : page.rest;
       // The pages grow even if the limit is near, because filters and deleted keys may leave them empty.
       const wanted = Math.max(this.#remaining + 1, minFirstPageKeys * 4 ** pages);
-      page = yield* this.#readPage(page.rest, Math.min(wanted, this.#maxPageKeys));
+      page = yield* this.#readPage(rest, Math.min(wanted, this.#maxPageKeys));
     }
+  }
+
+  /** Emits the first keys of `span` through the batch, and returns the rest of the span. */
+  *#emitBatch(batch: ValueBatch, span: KeySpan, visit: BytesVisitor): Steps<KeySpan> {
+    const { stepKeys } = this.#state;
+    yield* batch.fill(span, this.#remaining, (rest) => this.#pageOf(rest, stepKeys));
+    const countBefore = this.count;
+    this.#batchSpan = span;
+    for (let keys = 0, bytes = 0; batch.hasNext; ) {
+      if (batch.needsPrefetch) {
+        yield* batch.prefetch();
+        continue;
+      }
+      bytes += batch.take(visit);
+      this.#remaining--;
+      this.count++;
+      if (++keys < stepKeys && bytes < stepBytes) continue;
+      keys = bytes = 0;
+      yield;
+    }
+    this.#batchSpan = undefined;
+    if (this.count === countBefore) return span;
+    this.#lastKey = batch.takenKey;
+    yield;
+    return this.#after(this.#lastKey, span);
   }
 
   /** Returns a batch for the rest of the range, if the last page suggests that it would help. */
@@ -212,8 +256,7 @@ export class RangeScan {
   }
 
   get #needsPrefetch(): boolean {
-    const isLoaded = this.#at < this.#prefetchedTo || this.#batch?.hasNext;
-    return !isLoaded && this.#state.prefetcher.isCold;
+    return this.#at >= this.#prefetchedTo && this.#state.prefetcher.isCold;
   }
 
   /** Loads the values of the next keys. It ends the step, unless that has emitted nothing. */
@@ -242,7 +285,7 @@ export class RangeScan {
         this.more = true;
         return false;
       }
-      const size = this.#batch?.take(one, visit) || this.#emit(key, one, visit);
+      const size = this.#emit(key, one, visit);
       bytes += size;
       this.#pageBytes += size;
       this.#lastKey = key;

@@ -9,6 +9,7 @@ import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { type RangeOptions, SortOrder } from "../range/range.ts";
 import type { RangeScan } from "../range/range-scan.ts";
 import { Store } from "../store.ts";
+import { prefetchedValues } from "./prefetcher.ts";
 
 const count = 2000;
 const nameOf = (i: number) => `k/${String(i).padStart(4, "0")}`;
@@ -33,15 +34,22 @@ async function fill(backend = new MemoryBackend(), unflushed = 50): Promise<Stor
 }
 
 function startScan(store: Store, options: Partial<RangeOptions> = {}) {
-  const found: string[] = [];
   const range = { key: latin1Bytes("k/"), rangeEnd: latin1Bytes("k0"), ...options };
-  const steps: Steps<unknown> = (store.scan(range) as RangeScan).read((source, start, end) => {
+  return read(store.scan(range) as RangeScan);
+}
+
+/** Collects the keys and values, and forks the scan at every 700th key. */
+function read(scan: RangeScan) {
+  const found: string[] = [];
+  const forks = new Map<number, RangeScan>();
+  const steps: Steps<unknown> = scan.read((source, start, end) => {
+    if (found.length % 700 === 699) forks.set(found.length, scan.fork());
     const { keyStart, keyEnd, valueStart, valueEnd } = new KeyValueView().read(source, start, end);
     found.push(
       `${source.latin1Slice(keyStart, keyEnd)}=${source.latin1Slice(valueStart, valueEnd)}`,
     );
   });
-  return { found, steps };
+  return { scan, found, forks, steps };
 }
 
 test.each([
@@ -77,4 +85,69 @@ test.each([100, 480, 900])("a scan survives the adoption of a database at step %
   store.adopt(other);
   runSteps(steps);
   expect(found).toEqual(expected);
+});
+
+test.each<Partial<RangeOptions>>([
+  {},
+  { limit: 1400 },
+  { limit: count },
+  { limit: count - 1, sortOrder: SortOrder.descend },
+])("a scan counts the keys of its batches, and can be forked within one: %o", async (options) => {
+  const { scan, found, forks, steps } = startScan(await fill(), options);
+  runSteps(steps);
+  const { limit = count } = options;
+  expect([found.length, scan.count, scan.more]).toEqual([limit, count, limit < count]);
+  for (const [at, fork] of forks) {
+    const rest = read(fork);
+    runSteps(rest.steps);
+    expect(rest.found).toEqual(found.slice(at));
+  }
+});
+
+test.each([SortOrder.ascend, SortOrder.descend])(
+  "a scan in order %i continues after the last key of a batch that it loses",
+  async (sortOrder) => {
+    const store = await fill();
+    const { found, steps } = startScan(store, { sortOrder });
+    while (found.length < 100) steps.next();
+    runSteps(startScan(store).steps);
+    runSteps(steps);
+    expect(found).toEqual(sortOrder === SortOrder.ascend ? expected : expected.toReversed());
+  },
+);
+
+test("a scan reads each page once, and deleted keys at its end at most twice", async () => {
+  const backend = new MemoryBackend();
+  const store = await fill(backend, 0);
+  const txn = store.begin();
+  for (let i = count - 200; i < count; i++) txn.deleteKey(nameOf(i));
+  txn.end();
+  const { found, steps } = startScan(store);
+  const pages = vi.spyOn(backend, "scan");
+  runSteps(steps);
+  expect(found).toEqual(expected.slice(0, -200));
+  expect(pages.mock.calls.length).toBeLessThan(0.6 * count);
+});
+
+test("a scan of a cold database prefetches every chunk shortly before it reads it", async () => {
+  const backend = new MemoryBackend();
+  const { found, steps } = startScan(await fill(backend));
+  const view = backend.view.bind(backend);
+  const loaded: string[] = [];
+  let isDryRun = false;
+  let blockingReads = 0;
+  const prefetch = (dryRun: () => void) => {
+    isDryRun = true;
+    dryRun();
+    isDryRun = false;
+  };
+  Object.assign(backend, { isCold: true, prefetch });
+  backend.view = (table, key) => {
+    if (isDryRun) loaded.push(key.join());
+    else if (!loaded.includes(key.join(), -prefetchedValues)) blockingReads++;
+    return view(table, key);
+  };
+  runSteps(steps);
+  expect(found).toEqual(expected);
+  expect(blockingReads).toBe(0);
 });

@@ -4,27 +4,30 @@
 // reads, verifies and unpacks a whole chunk for each key. A batch instead collects the locations of
 // the next few hundred thousand keys, sorts them, and reads each chunk once.
 //
-// A batch is only a cache. The scan still reads its own pages, and takes a value from the batch only
-// if the revision matches, so a value that the batch lacks is read in the usual way.
+// The scan takes these keys from the batch instead of reading their pages again. That is correct
+// because the versions at the scan's revision never change, and neither do their locations within
+// one database. A value that is in a memtable or does not fit is read when its turn comes.
 //
-// Only the newest batch of a store has memory. A scan that loses its batch continues without one.
-//
-// Batches save 44% of a member's CPU time on the full scan of the `many-keys` benchmark.
+// A batch may end after any key, and the scan then reads pages from that key on. This happens when
+// the store adopts another database, or when another scan starts a batch, because only the newest
+// batch of a store has memory.
 
-import { radixSortInSteps, type Steps } from "../../../base/async/steps.ts";
-import { copyRange, emptyBytes } from "../../../base/bytes.ts";
-import { Change } from "../memtable/change.ts";
+import { radixSortInSteps, StepCounter, type Steps } from "../../../base/async/steps.ts";
+import { asBuffer, emptyBytes } from "../../../base/bytes.ts";
+import { RangeCopier } from "../../../base/range-copier.ts";
+import { KeyValueView } from "../../../wire/key-value.ts";
 import type { KeySpan } from "../tables/key-span.ts";
 import type { Location } from "../tables/row-codec.ts";
 import type { KeyVersion } from "../tables/versions-table.ts";
 import { type Prefetcher, prefetchedValues } from "./prefetcher.ts";
-import type { BytesVisitor, Page, Reader } from "./reader.ts";
+import { type BytesVisitor, missingChange, type Page, type Reader } from "./reader.ts";
 
 /** The parts of the store's state that a batch uses. */
 interface BatchSource {
   readonly reader: Reader;
   readonly prefetcher: Prefetcher;
   readonly stepKeys: number;
+  readonly flushedRevision: number;
   /** The reference is weak, because a cancelled scan does not announce its end. */
   newestBatch: WeakRef<ValueBatch> | undefined;
 }
@@ -36,8 +39,11 @@ const maxValueBytes = 512;
 /** A key's location takes four numbers, its place in the values two, and sorting two more. */
 const locationFields = 4;
 const overheadBytes = 8 * locationFields + 4 * 4;
+const touchedValues = 32;
 
 export class ValueBatch {
+  /** A sink for `#touchFrom`, with no meaning. V8 eliminates a load whose result is unused. */
+  touched = 0;
   readonly #source: BatchSource;
   readonly #valueBytes: number;
   #maxKeys: number;
@@ -45,8 +51,17 @@ export class ValueBatch {
   /** The start and end of each key's value in `#values`. Both are 0 if it was not loaded. */
   #places = new Int32Array(0);
   #values: Buffer = emptyBytes;
+  #usedBytes = 0;
+  #copier = new RangeCopier();
   #count = 0;
   #next = 0;
+  #prefetchedTo = 0;
+  /** The reader of the database to which the locations refer. */
+  readonly #reader: Reader;
+  /** Whether the last fill has reached the end of the scan's range. */
+  #isLast = false;
+  /** The KeyValue that `take` visited last. */
+  #taken = { source: emptyBytes, start: 0, end: 0 };
 
   /** Returns whether a batch would help with pages like this one, whose values took `bytes`. */
   static helpsWith({ found }: Page, bytes: number): boolean {
@@ -57,6 +72,7 @@ export class ValueBatch {
   /** `valueBytes` is the expected average size of a KeyValue. */
   constructor(source: BatchSource, valueBytes: number) {
     this.#source = source;
+    this.#reader = source.reader;
     this.#valueBytes = Math.ceil(valueBytes * (9 / 8));
     const maxBytes = source.stepKeys * bytesPerStepKey;
     this.#maxKeys = Math.floor(maxBytes / (this.#valueBytes + overheadBytes));
@@ -64,26 +80,41 @@ export class ValueBatch {
     source.newestBatch = new WeakRef(this);
   }
 
-  get needsFill(): boolean {
-    return this.#next === this.#count && this.#maxKeys > 0;
+  get canFill(): boolean {
+    return this.#isValid && !this.#isLast;
   }
 
-  /** Whether the value of the next key is loaded. */
   get hasNext(): boolean {
-    return this.#next < this.#count && this.#places[2 * this.#next + 1] !== 0;
+    return this.#next < this.#count && this.#isValid;
+  }
+
+  /** Whether the next `take` may block on the disk, unless `prefetch` runs first. */
+  get needsPrefetch(): boolean {
+    const next = this.#next;
+    return !this.#isLoaded(next) && next >= this.#prefetchedTo && this.#source.prefetcher.isCold;
+  }
+
+  /** The key that `take` is visiting or visited last. */
+  get takenKey(): string {
+    const { source, start, end } = this.#taken;
+    const { keyStart, keyEnd } = new KeyValueView().read(source, start, end);
+    return source.latin1Slice(keyStart, keyEnd);
+  }
+
+  /** Between two steps, the batch can be released and the store can adopt another database. */
+  get #isValid(): boolean {
+    return this.#maxKeys > 0 && this.#reader === this.#source.reader;
   }
 
   /** Loads the values of up to `limit` keys from the start of `span`, using the scan's `readPage`. */
   *fill(span: KeySpan, limit: number, readPage: (span: KeySpan) => Steps<Page>): Steps {
-    const { reader } = this.#source;
-    this.#count = this.#next = 0;
-    for (
-      let rest: KeySpan | undefined = span;
-      rest && this.#count < Math.min(limit, this.#maxKeys);
-    ) {
+    this.#count = this.#next = this.#prefetchedTo = 0;
+    const room = () => Math.min(limit, this.#maxKeys) - this.#count;
+    for (let rest: KeySpan | undefined = span; rest && room() > 0; ) {
       const page: Page = yield* readPage(rest);
-      for (const one of page.found) if (this.#count < this.#maxKeys) this.#add(one);
+      for (const one of page.found) if (room() > 0) this.#add(one);
       rest = page.rest;
+      this.#isLast = !rest;
       yield;
     }
     let order: Int32Array = new Int32Array(this.#count).map((_, index) => index);
@@ -94,21 +125,37 @@ export class ValueBatch {
         order,
         (index) => locations[index * locationFields + field] as number,
       );
-    yield* this.#load(order, reader);
+    yield* this.#load(order);
   }
 
-  /**
-   * Must be called for each key that the scan emits, in order. Visits the value and returns its
-   * length, or returns 0 if the batch does not have it.
-   */
-  take({ main, sub }: Location, visit: BytesVisitor): number {
-    if (this.#next === this.#count) return 0;
+  /** Waits for the next few values that the batch has not loaded. */
+  *prefetch(): Steps {
+    const { prefetcher } = this.#source;
+    const missing: Location[] = [];
+    this.#prefetchedTo = Math.min(this.#count, this.#next + prefetchedValues);
+    for (let index = this.#next; index < this.#prefetchedTo; index++)
+      if (!this.#isLoaded(index)) missing.push(this.#versionAt(index));
+    yield* prefetcher.wait(prefetcher.loadValues(missing));
+  }
+
+  /** Visits the next KeyValue and returns its length. `hasNext` must be true. */
+  take(visit: BytesVisitor): number {
     const index = this.#next++;
-    const at = index * locationFields;
-    if (this.#locations[at] !== main || this.#locations[at + 1] !== sub) return 0;
+    if (index % touchedValues === 0) this.#touchFrom(index);
+    let source = this.#values;
     const start = this.#places[2 * index] as number;
-    const end = this.#places[2 * index + 1] as number;
-    if (end > start) visit(this.#values, start, end);
+    let end = this.#places[2 * index + 1] as number;
+    if (!this.#isLoaded(index)) {
+      const version = this.#versionAt(index);
+      const bytes = this.#reader.load(version);
+      if (!bytes) throw missingChange(version);
+      source = asBuffer(bytes);
+      end = bytes.length;
+    }
+    this.#taken.source = source;
+    this.#taken.start = start;
+    this.#taken.end = end;
+    visit(source, start, end);
     return end - start;
   }
 
@@ -118,6 +165,33 @@ export class ValueBatch {
     this.#locations = new Float64Array(0);
     this.#places = new Int32Array(0);
     this.#values = emptyBytes;
+    this.#copier = new RangeCopier();
+    const { source, start, end } = this.#taken;
+    this.#taken = { source: Buffer.from(source.subarray(start, end)), start: 0, end: end - start };
+  }
+
+  /**
+   * Loads the next values, which are scattered over the batch, into the CPU cache. These loads
+   * overlap, whereas each copy would wait for its own.
+   */
+  #touchFrom(first: number): void {
+    const places = this.#places;
+    const values = this.#values;
+    const last = Math.min(this.#count, first + touchedValues);
+    let sum = 0;
+    for (let index = first; index < last; index++) {
+      const start = places[2 * index] as number;
+      const end = Math.max(0, (places[2 * index + 1] as number) - 1);
+      sum |=
+        (values[start] as number) |
+        (values[(start + end) >> 1] as number) |
+        (values[end] as number);
+    }
+    this.touched = sum;
+  }
+
+  #isLoaded(index: number): boolean {
+    return this.#places[2 * index + 1] !== 0;
   }
 
   #add(found: Location): void {
@@ -128,52 +202,62 @@ export class ValueBatch {
       larger.set(this.#locations);
       this.#locations = larger;
     }
-    // Revision 0 matches no version. A change in a memtable needs no loading.
-    this.#locations[at] = found instanceof Change ? 0 : found.main;
+    this.#locations[at] = found.main;
     this.#locations[at + 1] = found.sub;
     this.#locations[at + 2] = found.chunkMain;
     this.#locations[at + 3] = found.chunkSub;
   }
 
-  *#load(order: Int32Array, reader: Reader): Steps {
-    const { prefetcher, stepKeys } = this.#source;
+  *#load(order: Int32Array): Steps {
+    const { prefetcher, stepKeys, flushedRevision } = this.#source;
     const bytes = this.#count * this.#valueBytes;
     if (this.#values.length < bytes) this.#values = Buffer.allocUnsafeSlow(bytes);
     this.#places = new Int32Array(2 * this.#count);
-    let used = 0;
-    let index = 0;
-    const keep: BytesVisitor = (source, start, end) => {
-      if (used + end - start > bytes) return;
-      this.#places[2 * index] = used;
-      used = copyRange(source, start, end, this.#values, used);
-      this.#places[2 * index + 1] = used;
-    };
-    // Between two steps, the batch can be released and the store can adopt another database.
-    const isValid = () => this.#count > 0 && reader === this.#source.reader;
-    for (let from = 0, work = 0; from < order.length && isValid(); from += prefetchedValues) {
-      const versions: KeyVersion[] = [];
-      for (let at = from; at < Math.min(order.length, from + prefetchedValues); at++)
-        versions.push(this.#versionAt(order[at] as number));
-      if (prefetcher.isCold) {
-        const firsts = versions.filter(
-          (one, at) => one.main > 0 && !isSameChunk(one, versions[at - 1]),
-        );
-        yield* prefetcher.wait(prefetcher.loadValues(firsts));
-      }
-      for (let at = 0, cachedEnd = 0; at < versions.length && isValid(); at++) {
-        const version = versions[at] as KeyVersion;
-        if (version.main === 0) continue;
-        let end = at + 1;
-        if (at >= cachedEnd) while (isSameChunk(version, versions[end])) end++;
-        if (end > at + 1) reader.cacheVersions(versions.slice(at, end));
-        cachedEnd = Math.max(cachedEnd, end);
-        index = order[from + at] as number;
-        work += Math.ceil(reader.loadInto(version, keep) / maxValueBytes);
-        if (work < stepKeys / 2) continue;
-        work = 0;
-        yield;
+    this.#usedBytes = 0;
+    const work = new StepCounter(stepKeys / 2);
+    for (let at = 0; this.#isValid; ) {
+      const chunks = this.#chunksAt(order, at, flushedRevision);
+      if (chunks.length === 0) return;
+      if (prefetcher.isCold)
+        yield* prefetcher.wait(prefetcher.loadValues(chunks.map(([first]) => first as Location)));
+      for (const versions of chunks) {
+        if (!this.#isValid) return;
+        if (work.endsStep(this.#loadChunk(versions, order, at))) yield;
+        at += versions.length;
       }
     }
+  }
+
+  /** Returns the versions from order[from] on, grouped by chunk, for the next few flushed chunks. */
+  #chunksAt(order: Int32Array, from: number, flushedRevision: number): KeyVersion[][] {
+    const chunks: KeyVersion[][] = [];
+    let versions: KeyVersion[] | undefined;
+    for (let at = from; at < order.length; at++) {
+      const version = this.#versionAt(order[at] as number);
+      if (version.main > flushedRevision) break;
+      if (versions && isSameChunk(version, versions[0])) versions.push(version);
+      else if (chunks.length === prefetchedValues) break;
+      else {
+        versions = [version];
+        chunks.push(versions);
+      }
+    }
+    return chunks;
+  }
+
+  /** Loads versions of one chunk, of which the first is order[at]. Returns the work, in keys. */
+  #loadChunk(versions: KeyVersion[], order: Int32Array, at: number): number {
+    const keep: BytesVisitor = (source, start, end) => {
+      const index = order[at++] as number;
+      if (this.#usedBytes + end - start > this.#values.length) return;
+      this.#places[2 * index] = this.#usedBytes;
+      this.#usedBytes = this.#copier.copy(source, start, end, this.#values, this.#usedBytes);
+      this.#places[2 * index + 1] = this.#usedBytes;
+    };
+    if (versions.length > 1) this.#reader.cacheVersions(versions);
+    let work = 0;
+    for (const one of versions) work += Math.ceil(this.#reader.loadInto(one, keep) / maxValueBytes);
+    return work;
   }
 
   #versionAt(index: number): KeyVersion {
