@@ -88,3 +88,14 @@ test.each(Object.entries(paths))(
     }
   },
 );
+
+test("RangeStream returns values of mixed sizes in chunks that span several buffers", async () => {
+  const sizes = [0, 100, 9000, 255, 70_000];
+  const values = Array.from({ length: 60 }, (_, i) => "".padEnd(sizes[i % 5] as number, `${i};`));
+  await Promise.all(values.map((value, i) => portal.client.put(`~mixed/${100 + i}`, value)));
+  const chunks = [];
+  for await (const chunk of portal.client.kv.stream({ prefix: "~mixed/" })) chunks.push(chunk);
+  expect(chunks.flatMap(({ kvs }) => kvs.map((kv) => kv.text))).toEqual(values);
+  expect(chunks.map(({ kvs }) => kvs.length)).toEqual([10, 20, 30]);
+  expect(chunks.map(({ count }) => count)).toEqual([0, 0, 60]);
+});

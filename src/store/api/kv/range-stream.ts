@@ -3,6 +3,7 @@
 // the start, and the last one carries the header.
 
 import { Wakeup } from "../../../base/async/wakeup.ts";
+import { RangeCopier } from "../../../base/range-copier.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/server-types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
@@ -37,8 +38,11 @@ export class RangeStream implements RawStreamHandler {
   readonly #call: RawStreamCall;
   readonly #dependencies: RangeStreamDependencies;
   readonly #writer = new ReplyWriter();
-  /** The KeyValues of the chunk being collected. */
-  #kvs: Uint8Array[] = [];
+  /** The encoded `kvs` fields of the chunk being collected are in `#parts`, followed by `#fields`. */
+  readonly #parts: Uint8Array[] = [];
+  readonly #fields = new ReplyWriter();
+  #copier = new RangeCopier();
+  #keys = 0;
   #bytes = 0;
   #chunkKeys = firstChunkKeys;
   #isFull = false;
@@ -103,6 +107,8 @@ export class RangeStream implements RawStreamHandler {
       if (step.value) throw toStatusError(rangeErrorOf(step.value));
       if (step.done) return this.#sendLast(revision, scan);
       const load = store.prefetcher.takePending();
+      // A stream that waits must not keep its last source alive, which may be a whole value batch.
+      this.#copier = new RangeCopier();
       if (this.#isFull) await this.#wakeup.wait();
       await new Promise<void>((resolve) => this.#dependencies.turns.addAfter(load, resolve));
       authorize();
@@ -114,24 +120,40 @@ export class RangeStream implements RawStreamHandler {
    * must carry the header.
    */
   #add(source: Buffer, start: number, end: number): void {
-    if (this.#kvs.length === this.#chunkKeys || this.#bytes > 4 * this.#dependencies.chunkBytes) {
-      const body = { kvs: this.#kvs, more: false, count: 0 };
-      this.#send(this.#bytes, () => writeRangeBody(this.#writer, body));
+    if (this.#keys === this.#chunkKeys || this.#bytes > 4 * this.#dependencies.chunkBytes) {
+      this.#send(this.#bytes, () => this.#moveFields());
       this.#chunkKeys = this.#nextChunkKeys();
-      this.#kvs = [];
-      this.#bytes = 0;
+      this.#keys = this.#bytes = 0;
     }
-    this.#kvs.push(Buffer.from(source.subarray(start, end)));
-    this.#bytes += bytesFieldSize(end - start);
+    const fields = this.#fields;
+    const size = bytesFieldSize(end - start);
+    if (fields.end + size > fields.buffer.length)
+      this.#parts.push(fields.continueInNewBuffer(size));
+    fields.byte(0x12);
+    fields.varint(end - start);
+    fields.end = this.#copier.copy(source, start, end, fields.buffer, fields.end);
+    this.#keys++;
+    this.#bytes += size;
+  }
+
+  /** Moves the collected fields into the message that is being written. */
+  #moveFields(): void {
+    for (const part of this.#parts.splice(0)) this.#writer.raw(part);
+    this.#writer.raw(this.#fields.buffer.subarray(0, this.#fields.end));
+    this.#fields.end = 0;
   }
 
   #sendLast(revision: number, { more, count }: RangeScan): void {
     const term = this.#dependencies.replica.raftTerm;
-    const body = { kvs: this.#kvs, more, count };
-    this.#send(this.#dependencies.header.size(revision, term) + rangeBodySize(body), () => {
-      this.#dependencies.header.write(this.#writer, revision, term);
-      writeRangeBody(this.#writer, body);
-    });
+    const tail = { kvs: [], more, count };
+    this.#send(
+      this.#dependencies.header.size(revision, term) + this.#bytes + rangeBodySize(tail),
+      () => {
+        this.#dependencies.header.write(this.#writer, revision, term);
+        this.#moveFields();
+        writeRangeBody(this.#writer, tail);
+      },
+    );
   }
 
   /** Sends one RangeStreamResponse, whose field 1 is a RangeResponse. */
@@ -149,7 +171,7 @@ export class RangeStream implements RawStreamHandler {
    */
   #nextChunkKeys(): number {
     const { chunkBytes } = this.#dependencies;
-    const keys = this.#kvs.length;
+    const keys = this.#keys;
     if (this.#bytes < chunkBytes / 2) return keys * 2;
     return this.#bytes > chunkBytes * 2 ? Math.max(1, Math.floor(keys / 2)) : keys;
   }
