@@ -267,8 +267,8 @@ export interface BackendSnapshot extends Tables {
 }
 
 /**
- * An ordered list of puts and deletes, in which the last operation on a key wins. The batch may
- * keep references to the values passed to it.
+ * An ordered list of puts and deletes, in which the last operation on a key wins. The batch copies
+ * all keys, and values of up to 256 bytes. It keeps references to longer values.
  *
  * `replacedBytes` is the approximate length of the key's previous value, if the caller knows it.
  * The backend uses it to estimate garbage, both for `size` and to schedule LSM compactions.

@@ -2,7 +2,7 @@
 // The file is validated as it is read, and corruption is reported as a StatusError that gives its
 // location.
 
-import { latin1Bytes } from "../../../base/bytes.ts";
+import { copyRange, emptyBytes, latin1Bytes } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -172,10 +172,14 @@ async function importHistory(
   pace: TimeSlicer,
   onProgress: BuildDatabaseDependencies["onProgress"],
 ): Promise<void> {
+  // Nearly all keys have the same length, and copying one is faster than creating a view of it.
+  let key = emptyBytes;
   for await (const { bytes, bounds, count } of file.scan(Bucket.key, undefined, onProgress)) {
     for (let i = 0; i < 3 * count; i += 3) {
+      const keyStart = bounds[i] as number;
       const keyEnd = bounds[i + 1] as number;
-      const key = bytes.subarray(bounds[i], keyEnd);
+      if (key.length !== keyEnd - keyStart) key = Buffer.allocUnsafe(keyEnd - keyStart);
+      copyRange(bytes, keyStart, keyEnd, key, 0);
       if (importer.add(key, bytes, keyEnd, bounds[i + 2] as number)) await importer.write();
     }
     await pace.rest();

@@ -1,13 +1,17 @@
 // Buffers the keys that an import has seen since it last wrote key rows. For each key it tracks the
 // newest change and the versions that were superseded. The keys are read back in sorted order.
+//
+// A key that has only one version and no lease is stored as numbers in a typed array. Its object
+// then dies young, whereas the garbage collector would copy and mark one that lasts for a group.
 
-import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
+import { ByteKeySet } from "../../../base/collections/byte-key-set.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
 import { type KeyVersion, versionAt } from "../tables/versions-table.ts";
 
 /** A key's newest change, and its earlier versions that have not been written yet. */
 export class ImportedKey implements KeyMeta, KeyVersion {
-  readonly text: string;
+  /** The key's number in `ImportedKeys.names`. */
+  readonly id: number;
   /** The key's live version in the database, if it has one. */
   readonly flushed: KeyMeta | undefined;
   main = 0;
@@ -24,10 +28,15 @@ export class ImportedKey implements KeyMeta, KeyVersion {
    */
   #earlier: KeyVersion[] | undefined;
 
-  constructor(text: string, flushed: KeyMeta | undefined) {
-    this.text = text;
+  constructor(id: number, flushed: KeyMeta | undefined) {
+    this.id = id;
     this.flushed = flushed;
     if (flushed) this.#earlier = [versionAt(flushed, false)];
+  }
+
+  /** Whether the revisions, the location and the version describe the key completely. */
+  get isPlain(): boolean {
+    return !this.#earlier && !this.isTombstone && this.lease === 0n;
   }
 
   /**
@@ -51,39 +60,63 @@ export class ImportedKey implements KeyMeta, KeyVersion {
 
 const none: readonly KeyVersion[] = [];
 
-/** Number of keys sorted at a time, which takes a millisecond or two. */
-const runKeys = 2048;
+const plainFields = 6;
 
 export class ImportedKeys {
-  readonly #byText = new Map<string, ImportedKey>();
-  /** The keys, in runs. Every run except the last is sorted. */
-  #runs: ImportedKey[][] = [[]];
+  readonly names: ByteKeySet;
+  readonly #numbers: Float64Array;
+  /** The keys by id, with undefined for those that are in `#numbers`. */
+  #objects: (ImportedKey | undefined)[] = [];
 
-  get(text: string): ImportedKey | undefined {
-    return this.#byText.get(text);
+  constructor(maxKeys: number) {
+    this.names = new ByteKeySet(maxKeys);
+    this.#numbers = new Float64Array(maxKeys * plainFields);
   }
 
-  add(key: ImportedKey): void {
-    this.#byText.set(key.text, key);
-    const run = this.#runs[this.#runs.length - 1] as ImportedKey[];
-    run.push(key);
-    if (run.length < runKeys) return;
-    run.sort(byText);
-    this.#runs.push([]);
+  /** Returns the key, or undefined if it has not been set. A change to it must be followed by `set`. */
+  get(id: number): ImportedKey | undefined {
+    return id < this.#objects.length ? (this.#objects[id] ?? this.#readPlain(id)) : undefined;
   }
 
-  /** Iterates over all keys in order. Nothing may be added during the iteration. */
-  sorted(): Iterable<ImportedKey> {
-    (this.#runs[this.#runs.length - 1] as ImportedKey[]).sort(byText);
-    return mergeSorted(this.#runs, byText);
+  /** New keys must be set in the order of their ids. */
+  set(key: ImportedKey): void {
+    this.#objects[key.id] = key.isPlain ? undefined : key;
+    const numbers = this.#numbers;
+    const at = key.id * plainFields;
+    numbers[at] = key.main;
+    numbers[at + 1] = key.sub;
+    numbers[at + 2] = key.chunkMain;
+    numbers[at + 3] = key.chunkSub;
+    numbers[at + 4] = key.create;
+    numbers[at + 5] = key.version;
+  }
+
+  /** Returns the key's bytes as a latin1 string. */
+  textOf(id: number): string {
+    const { names } = this;
+    return names.bytes.latin1Slice(names.startOf(id), names.startOf(id + 1));
   }
 
   clear(): void {
-    this.#byText.clear();
-    this.#runs = [[]];
+    this.names.clear();
+    this.#objects = [];
   }
-}
 
-function byText(a: ImportedKey, b: ImportedKey): number {
-  return a.text < b.text ? -1 : a.text > b.text ? 1 : 0;
+  #readPlain(id: number): ImportedKey {
+    const key = new ImportedKey(id, undefined);
+    const at = id * plainFields;
+    key.main = this.#number(at);
+    key.sub = this.#number(at + 1);
+    key.chunkMain = this.#number(at + 2);
+    key.chunkSub = this.#number(at + 3);
+    key.create = this.#number(at + 4);
+    key.version = this.#number(at + 5);
+    return key;
+  }
+
+  #number(at: number): number {
+    const value = this.#numbers[at] as number;
+    // Without `| 0`, V8 would box even a small value, and then every field that it is stored in.
+    return value === (value | 0) ? value | 0 : value;
+  }
 }

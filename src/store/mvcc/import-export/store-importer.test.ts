@@ -5,8 +5,13 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byLength, scaled } from "../../../../test/support/length.ts";
 import { runSteps } from "../../../base/async/steps.ts";
+import { encodeUint64 } from "../../../base/bytes.ts";
+import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
+import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
+import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
+import type { RangeScan } from "../range/range-scan.ts";
 import { Store } from "../store.ts";
 import { readMetadata } from "../tables/meta-table.ts";
 import { StoreModel } from "../testing/store-model.ts";
@@ -420,4 +425,64 @@ test("long keys end a group of rows early, because a group keeps its keys in mem
     return importer.add(revision, row, 0, row.length);
   });
   expect(isGroupFull).toEqual([false, true]);
+});
+
+test("keys with equal hashes stay distinct, and end a group before its lookups become slow", async () => {
+  const backend = new MemoryBackend();
+  const importer = new StoreImporter(backend, { pause: turn, leaseKeys: noLeases });
+  let groups = 0;
+  for (let main = 2 ** 40; main < 2 ** 40 + 600; main++) {
+    // All keys that end with their own checksum have the same checksum.
+    const key = Buffer.from(`${main}....`);
+    key.writeUInt32LE(updateCrc32c(0, key, 0, key.length - 4), key.length - 4);
+    const revision = Buffer.alloc(17);
+    revision.write("_", revision.writeBigUInt64BE(BigInt(main)));
+    const numbers = { createRevision: main, modRevision: main, version: 1, lease: 0n };
+    const row = encodeKeyValueHead(key.toString("latin1"), numbers);
+    if (!importer.add(revision, row, 0, row.length)) continue;
+    groups++;
+    await importer.write();
+  }
+  await importer.finish(readMetadata(new MemoryBackend()));
+  expect(groups).toBe(2);
+  expect(Store.open({}, { backend }).keyCount).toBe(600);
+});
+
+test("counts the keys of several buckets exactly, although LSM runs hold tombstones", async () => {
+  const backend = await new LsmDatabaseFiles({}, { disk: new MemoryDisk(1) }).open("/db");
+  const importer = new StoreImporter(backend, {
+    pause: turn,
+    leaseKeys: noLeases,
+    groupRows: 4000,
+  });
+  const nameOf = (i: number) => String(10_000 + i);
+  for (let i = 0; i < 4500; i++) {
+    const isDelete = i >= 4000;
+    const revision = Buffer.concat([
+      encodeUint64(i + 2),
+      bytes("_"),
+      encodeUint64(0),
+      bytes(isDelete ? "t" : ""),
+    ]);
+    const main = isDelete ? 0 : i + 2;
+    const numbers = {
+      createRevision: main,
+      modRevision: main,
+      version: isDelete ? 0 : 1,
+      lease: 0n,
+    };
+    const row = encodeKeyValueHead(nameOf(isDelete ? i - 3200 : (i * 773) % 4000), numbers);
+    if (importer.add(revision, row, 0, row.length)) await importer.write();
+  }
+  await importer.finish(readMetadata(new MemoryBackend()));
+  const store = Store.open({}, { backend });
+  expect(store.keyCount).toBe(3500);
+  for (let from = 1300; from < 4000; from += 245) {
+    const range = { key: bytes(nameOf(from)), rangeEnd: bytes("2"), countOnly: true };
+    const scan = store.scan(range) as RangeScan;
+    runSteps(scan.read(() => {}));
+    expect(scan.count).toBe(4000 - from);
+  }
+  await store.close();
+  await backend.close();
 });

@@ -4,16 +4,17 @@
 // their revision.
 //
 // Rows are processed in groups, and memory is bounded by the keys of one group. Each group's keys
-// are written in key order, in small commits.
+// are written in key order.
 //
 // A partly built database is not valid. The caller must rename it into place only after `finish`.
 
-import { encodeUint64, readUint32, readUint64 } from "../../../base/bytes.ts";
+import type { Steps } from "../../../base/async/steps.ts";
+import { copyRange, encodeUint64, readUint32, readUint64 } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
-import { type Backend, type TableName, WriteBatch } from "../../storage/backend.ts";
-import { CurrentTable, encodeFolded, encodeMeta } from "../tables/current-table.ts";
-import { isFolded, rowNameOf } from "../tables/folded-keys.ts";
+import { type Backend, scanRows, type TableName, WriteBatch } from "../../storage/backend.ts";
+import { CurrentTable, encodeFolded, maxMetaBytes, writeMeta } from "../tables/current-table.ts";
+import { foldedKeyBytes, isFolded, rowNameOf } from "../tables/folded-keys.ts";
 import { CountsBuilder } from "../tables/key-counts.ts";
 import { metaKeys, type StoreMetadata } from "../tables/meta-table.ts";
 import { compareRevisions, type KeyMeta, RowArena } from "../tables/row-codec.ts";
@@ -24,14 +25,14 @@ import { ImportedKey, ImportedKeys } from "./imported-keys.ts";
 
 /** Default number of rows in a group, whose keys are sorted and written together. */
 const defaultGroupRows = 65_536;
-/** A group keeps its keys on the heap, so a long key counts as one more row for every this many bytes. */
+/** A group keeps its keys in memory, so a long key counts as one more row for every this many bytes. */
 const keyBytesPerRow = 256;
 /**
- * Limits on one commit. Handing a batch of this size to the backend already takes a few
- * milliseconds, so commits are not made larger.
+ * Limits on one commit. The keys of a group usually fit in one, and so form one sorted run. Its
+ * history is large enough for LSM compactions to move the file instead of rewriting it.
  */
-const maxCommitOperations = 4000;
-const maxCommitBytes = 2 * 1024 * 1024;
+const maxCommitOperations = 2 * defaultGroupRows;
+const maxCommitBytes = 4 * 1024 * 1024;
 const keysPerStep = 256;
 const chunkBytesPerWrite = 256 * 1024;
 const maxCommitsInFlight = 2;
@@ -60,7 +61,9 @@ export class StoreImporter {
   readonly #current: CurrentTable;
   readonly #versions: VersionsTable;
   readonly #chunks = new ChunkWriter();
-  readonly #keys = new ImportedKeys();
+  readonly #keys: ImportedKeys;
+  readonly #rowKey = new ScratchBytes(foldedKeyBytes);
+  readonly #rowValue = new ScratchBytes(maxMetaBytes);
   readonly #view = new KeyValueView();
   #rowsInGroup = 0;
   #main = 0;
@@ -74,6 +77,7 @@ export class StoreImporter {
     this.#backend = backend;
     this.#options = options;
     this.#groupRows = options.groupRows ?? defaultGroupRows;
+    this.#keys = new ImportedKeys(this.#groupRows);
     this.#current = new CurrentTable(backend);
     this.#versions = new VersionsTable(backend);
   }
@@ -87,25 +91,23 @@ export class StoreImporter {
     this.#readRevision(key);
     const isTombstone = key.length > exportedKeyBytes;
     const view = this.#readKeyValue(source, start, end, isTombstone);
-    const text = source.latin1Slice(view.keyStart, view.keyEnd);
+    const keyBytes = view.keyEnd - view.keyStart;
     const chunks = this.#chunks;
-    if (text.length === 0) {
+    if (keyBytes === 0) {
       // etcdutl writes a row with an empty key to bump the revision of restored data. It belongs in
       // history, but to no key.
       chunks.add(source, start, end, this.#main, this.#sub, isTombstone, undefined);
     } else {
-      let imported = this.#keys.get(text);
-      const replaced = imported ? liveOf(imported) : this.#flushed(text, view, isTombstone);
+      const id = this.#keys.names.add(source, view.keyStart, view.keyEnd);
+      let imported = this.#keys.get(id);
+      const replaced = imported ? liveOf(imported) : this.#flushed(id, view, isTombstone);
       chunks.add(source, start, end, this.#main, this.#sub, isTombstone, replaced);
-      if (imported) {
-        imported.replace();
-      } else {
-        imported = new ImportedKey(text, replaced);
-        this.#keys.add(imported);
-      }
+      if (imported) imported.replace();
+      else imported = new ImportedKey(id, replaced);
       this.#recordChange(imported, view, isTombstone);
     }
-    this.#rowsInGroup += 1 + Math.floor(text.length / keyBytesPerRow);
+    this.#rowsInGroup += 1 + Math.floor(keyBytes / keyBytesPerRow);
+    if (this.#keys.names.isCrowded) this.#rowsInGroup = this.#groupRows;
     return chunks.sizeBytes >= chunkBytesPerWrite || this.#rowsInGroup >= this.#groupRows;
   }
 
@@ -120,7 +122,8 @@ export class StoreImporter {
   /** Writes an already encoded row of another table. */
   async put(table: TableName, key: Uint8Array, value: Uint8Array): Promise<void> {
     this.#batch.put(table, key, value);
-    await this.#commitWhenFull();
+    if (this.#isFull) await this.#commit();
+    else if (this.#batch.rows % keysPerStep === 0) await this.#options.pause();
   }
 
   /**
@@ -182,8 +185,8 @@ export class StoreImporter {
    * Returns the key's live version in the database. A put at version 1 skips the lookup, because
    * the key was not live before it.
    */
-  #flushed(text: string, view: KeyValueView, isTombstone: boolean): KeyMeta | undefined {
-    return isTombstone || view.version > 1 ? this.#current.get(text) : undefined;
+  #flushed(id: number, view: KeyValueView, isTombstone: boolean): KeyMeta | undefined {
+    return isTombstone || view.version > 1 ? this.#current.get(this.#keys.textOf(id)) : undefined;
   }
 
   #recordChange(imported: ImportedKey, view: KeyValueView, isTombstone: boolean): void {
@@ -195,54 +198,74 @@ export class StoreImporter {
     imported.create = view.createRevision;
     imported.version = view.version;
     imported.lease = view.lease;
+    this.#keys.set(imported);
   }
 
   /** Writes the rows for the current group's keys in key order, and clears the group. */
   async #writeKeys(): Promise<void> {
     this.#rowsInGroup = 0;
-    // Keys that share a folded row are adjacent, so collect them and write the row once.
-    let folded: ImportedKey[] = [];
-    let foldedName = "";
-    let keys = 0;
-    for (const key of this.#keys.sorted()) {
-      const name = rowNameOf(key.text);
-      if (name !== foldedName && folded.length > 0) {
-        this.#writeFolded(foldedName, folded);
-        folded = [];
-      }
-      this.#writeLease(key);
-      if (isFolded(name)) {
-        foldedName = name;
-        folded.push(key);
-        continue;
-      }
-      if (!key.isTombstone) {
-        this.#batch.put("current", this.#arena.text(key.text), encodeMeta(this.#arena, key));
-      } else if (key.flushed) {
-        this.#batch.delete("current", this.#arena.text(key.text));
-      }
-      const versions = key.takeEarlier();
-      if (versions.length > 0) {
-        this.#versions.add(this.#batch, this.#arena, key.text, [{ key: key.text, versions }]);
-      }
+    await this.#commit();
+    for (const _ of this.#addKeyRows()) {
       if (this.#isFull) await this.#commit();
-      else if (++keys % keysPerStep === 0) await this.#options.pause();
+      else await this.#options.pause();
     }
-    if (folded.length > 0) this.#writeFolded(foldedName, folded);
     this.#keys.clear();
     await this.#commit();
     // Wait for the commits, because the next group looks up the rows that this one wrote.
     await this.#awaitCommits();
   }
 
+  *#addKeyRows(): Steps {
+    const { names } = this.#keys;
+    const order = yield* names.sorted();
+    // Keys that share a folded row are adjacent, so collect them and write the row once.
+    let folded: ImportedKey[] = [];
+    let foldedName = "";
+    for (let at = 0; at < order.length; at++) {
+      const id = order[at] as number;
+      const key = this.#keys.get(id) as ImportedKey;
+      const isLong = names.startOf(id + 1) - names.startOf(id) >= foldedKeyBytes;
+      const name = isLong ? rowNameOf(this.#keys.textOf(id)) : "";
+      if (name !== foldedName && folded.length > 0) {
+        this.#writeFolded(foldedName, folded);
+        folded = [];
+      }
+      foldedName = name;
+      this.#writeLease(key);
+      if (isLong) folded.push(key);
+      else this.#writeKey(key);
+      if (this.#isFull || (at + 1) % keysPerStep === 0) yield;
+    }
+    if (folded.length > 0) this.#writeFolded(foldedName, folded);
+  }
+
+  #writeKey(key: ImportedKey): void {
+    const { names } = this.#keys;
+    const start = names.startOf(key.id);
+    const end = names.startOf(key.id + 1);
+    // The batch copies keys and short values, so their buffers can be reused.
+    const name = this.#rowKey.front(copyRange(names.bytes, start, end, this.#rowKey.bytes, 0));
+    if (!key.isTombstone) {
+      const value = this.#rowValue.front(writeMeta(this.#rowValue.bytes, 0, key));
+      this.#batch.put("current", name, value);
+    } else if (key.flushed) {
+      this.#batch.delete("current", name);
+    }
+    const versions = key.takeEarlier();
+    if (versions.length === 0) return;
+    const text = this.#keys.textOf(key.id);
+    this.#versions.add(this.#batch, this.#arena, text, [{ key: text, versions }]);
+  }
+
   #writeFolded(name: string, keys: readonly ImportedKey[]): void {
     const row = this.#current.folded(name);
     const sections: VersionSection[] = [];
     for (const key of keys) {
-      if (key.isTombstone) row.delete(key.text);
-      else row.set(key.text, key);
+      const text = this.#keys.textOf(key.id);
+      if (key.isTombstone) row.delete(text);
+      else row.set(text, key);
       const versions = key.takeEarlier();
-      if (versions.length > 0) sections.push({ key: key.text, versions });
+      if (versions.length > 0) sections.push({ key: text, versions });
     }
     const live = [...row].sort(([a], [b]) => (a < b ? -1 : 1));
     const rowKey = this.#arena.text(name);
@@ -256,11 +279,12 @@ export class StoreImporter {
     const newLease = key.isTombstone ? 0n : key.lease;
     if (oldLease === newLease) return;
     const { leaseKeys } = this.#options;
+    const text = this.#keys.textOf(key.id);
     if (oldLease !== 0n && leaseKeys.has(oldLease)) {
-      this.#batch.delete("leaseKeys", leaseKeys.remove(oldLease, key.text));
+      this.#batch.delete("leaseKeys", leaseKeys.remove(oldLease, text));
     }
     if (newLease === 0n || !leaseKeys.has(newLease)) return;
-    const { name, value } = leaseKeys.add(newLease, key.text);
+    const { name, value } = leaseKeys.add(newLease, text);
     this.#batch.put("leaseKeys", name, value);
   }
 
@@ -271,12 +295,14 @@ export class StoreImporter {
       const range: { start: Buffer; limit: number } = { start, limit: countedKeysPerStep };
       let names = 0;
       let last: string | undefined;
-      this.#backend.scanKeys("current", range, (row) => {
-        names++;
-        last = row.latin1Slice(0, row.length);
-        if (!isFolded(last)) counts.add(last);
-        else for (const text of this.#current.folded(last).keys()) counts.add(text);
-        return undefined;
+      scanRows(this.#backend, "current", range, (row) => {
+        if (++names === countedKeysPerStep) last = row.key.latin1Slice(0, row.keyLength);
+        if (row.isTombstone || (row.keyLength < foldedKeyBytes && counts.tryAddUnnamed()))
+          return true;
+        const name = row.key.latin1Slice(0, row.keyLength);
+        if (!isFolded(name)) counts.add(name);
+        else for (const text of this.#current.folded(name).keys()) counts.add(text);
+        return true;
       });
       start = names < countedKeysPerStep ? undefined : Buffer.from(`${last}\0`, "latin1");
       await this.#options.pause();
@@ -289,10 +315,6 @@ export class StoreImporter {
   get #isFull(): boolean {
     const { rows, bytes } = this.#batch;
     return rows >= maxCommitOperations || bytes >= maxCommitBytes;
-  }
-
-  async #commitWhenFull(): Promise<void> {
-    if (this.#isFull) await this.#commit();
   }
 
   async #commit(): Promise<void> {
@@ -310,6 +332,21 @@ export class StoreImporter {
   async #awaitCommits(): Promise<void> {
     for (let oldest = this.#commitsInFlight.shift(); oldest; oldest = this.#commitsInFlight.shift())
       await oldest;
+  }
+}
+
+/** A reusable buffer that keeps its views, because creating a view costs more than writing a row. */
+class ScratchBytes {
+  readonly bytes: Buffer;
+  readonly #fronts: Buffer[] = [];
+
+  constructor(maxBytes: number) {
+    this.bytes = Buffer.alloc(maxBytes);
+  }
+
+  front(length: number): Buffer {
+    this.#fronts[length] ??= this.bytes.subarray(0, length);
+    return this.#fronts[length];
   }
 }
 

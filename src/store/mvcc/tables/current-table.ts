@@ -240,7 +240,8 @@ export function encodeFolded(
   return arena.take(at);
 }
 
-function writeMeta(target: Uint8Array, at: number, meta: KeyMeta): number {
+/** Writes the row of one key, which takes at most `maxMetaBytes`, and returns the next offset. */
+export function writeMeta(target: Uint8Array, at: number, meta: KeyMeta): number {
   const withSubs = meta.sub !== 0 || meta.chunkSub !== 0;
   const withLease = meta.lease !== 0n;
   const { main, chunkMain, create, version } = meta;

@@ -218,6 +218,13 @@ export class CountsBuilder {
     this.#previous = key;
   }
 
+  /** Counts the next key without its text, unless a bucket's bound may need it. Returns whether it did. */
+  tryAddUnnamed(): boolean {
+    if (this.#count + 1 >= builtBucketKeys) return false;
+    this.#count++;
+    return true;
+  }
+
   finish(): readonly StagedRow[] {
     this.#close();
     return this.#rows;
