@@ -305,13 +305,14 @@ describe("MessageQueue", () => {
   });
 });
 
-function fakeSession() {
+function fakeSession(whenClosed = new Promise<void>(() => {})) {
   const calls: string[] = [];
   const session = {
     framesSent: 0,
     activeStreams: 1,
     lastReceivedMs: 1_000,
     closed: false,
+    whenClosed,
     ping: () => {
       calls.push("ping");
       return new Promise<number>(() => {});
@@ -340,6 +341,15 @@ describe("keepalive", () => {
     expect(calls[0]).toBe("ping");
     expect(keepalive.pingsSent).toBe(1);
     expect(calls[1]).toContain("destroy keepalive ping failed");
+  });
+
+  it("cancels its timer when the session closes", async () => {
+    const clock = new ManualClock(1_000);
+    const { asSession } = fakeSession(Promise.resolve());
+    new Keepalive(asSession, { timeMs: 100, timeoutMs: 50, permitWithoutStream: true }, clock);
+    expect(clock.timers).toBe(1);
+    await asSession.whenClosed;
+    expect(clock.timers).toBe(0);
   });
 
   it("keeps a connection open while data still arrives on it", () => {

@@ -50,9 +50,11 @@ export class Keepalive {
     this.#options = options;
     this.#clock = clock;
     this.#wait(options.timeMs);
+    // A pending timer would keep the closed session and its buffers in memory, by default for hours.
+    void session.whenClosed.then(() => this.#stop());
   }
 
-  stop(): void {
+  #stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
   }

@@ -57,8 +57,8 @@ export class HttpSession implements Session {
     this.#session = session;
     this.#target = { authority: address, secure: session.secure };
     this.limits = messageLimits(maxMessageBytes);
-    const watch = new Keepalive(session, keepalive, clock);
-    this.whenClosed = session.whenClosed.then(() => watch.stop());
+    new Keepalive(session, keepalive, clock);
+    this.whenClosed = session.whenClosed;
   }
 
   get isUsable(): boolean {

@@ -79,7 +79,6 @@ export class ServerConnections implements SessionEvents {
   onClose(session: Http2Session): void {
     const state = this.#open.get(session);
     this.#open.delete(session);
-    state?.keepalive.stop();
     state?.age.stop();
   }
 

@@ -277,10 +277,7 @@ export class Subchannel {
     const keepalive = this.#startKeepalive(session);
     const id = ++this.#lastConnectionId;
     this.#sessions.set(session, { id, openedMs: this.#connectedMs, keepalive });
-    void session.whenClosed.then(() => {
-      keepalive?.stop();
-      this.#sessions.delete(session);
-    });
+    void session.whenClosed.then(() => this.#sessions.delete(session));
     this.#change("READY");
   }
 
