@@ -6,6 +6,7 @@
 import { performance } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { readEnvironment } from "../platform/environment.ts";
 import { collectConcurrently } from "./collect-garbage.ts";
 import { callLibc } from "./libc.ts";
 
@@ -21,6 +22,10 @@ export interface ProcessHeap {
   trim(): void;
 }
 
+const M_TRIM_THRESHOLD = -1;
+const M_MMAP_THRESHOLD = -3;
+const mebibyte = 1024 * 1024;
+
 export function processHeap(): ProcessHeap {
   setFlagsFromString("--expose-gc");
   const gc: typeof globalThis.gc = runInNewContext("globalThis.gc");
@@ -29,6 +34,7 @@ export function processHeap(): ProcessHeap {
   const setFlags = hasUserFlags ? () => {} : setFlagsFromString;
   // The first call loads an addon. That must not happen later, when the disk may hang.
   const canTrim = process.platform === "linux" && trim();
+  if (canTrim) limitFreeSpaceInArenas();
   let running = 0;
   // The young generation should grow only for a load that fills it, and not for early collections.
   const countRunning = (change: number): void => {
@@ -68,4 +74,20 @@ function trim(): boolean {
   } catch {
     return false; // The addon is missing, or the C library is not glibc.
   }
+}
+
+/**
+ * glibc spreads threads over up to eight arenas per core, and `malloc_trim` releases the free top of
+ * only the main arena. The others shrink when their top exceeds the trim threshold, which glibc raises
+ * to twice the largest mapped block that was freed. Each arena that a compiler or compaction thread
+ * has used would therefore keep several megabytes.
+ *
+ * A fixed trim threshold also stops glibc from raising its mmap threshold. That one is set to the
+ * maximum, because a mapping for each large buffer would cost page faults.
+ */
+function limitFreeSpaceInArenas(): void {
+  const { GLIBC_TUNABLES, MALLOC_TRIM_THRESHOLD_, MALLOC_MMAP_THRESHOLD_ } = readEnvironment();
+  if (GLIBC_TUNABLES || MALLOC_TRIM_THRESHOLD_ || MALLOC_MMAP_THRESHOLD_) return;
+  callLibc("mallopt", M_MMAP_THRESHOLD, 32 * mebibyte);
+  callLibc("mallopt", M_TRIM_THRESHOLD, mebibyte);
 }
