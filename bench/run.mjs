@@ -24,7 +24,7 @@ import { publishedFile, readResults, writeResults } from "./support/results-file
 
 /** The sections of a default run, with about the seconds that three rounds of one server take. */
 const sectionSeconds = {
-  embedded: 35,
+  embedded: 50,
   objects: 105,
   "new-cluster": 65,
   "many-keys": 85,

@@ -1,9 +1,10 @@
 // Measures an Express app on a Portal server beside Redis (../support/express-workload.mjs).
 import { freePorts } from "../../test/support/free-ports.mjs";
 import { needPackages } from "../../tools/debian-packages.mjs";
-import { measureApps, prepare as prepareApp } from "../support/express-workload.mjs";
+import { prepare as prepareApp, setUpApps } from "../support/express-workload.mjs";
 import { startRedis } from "../support/redis.mjs";
 
+export { run } from "../support/express-workload.mjs";
 export const title = "Sessions and rate limits in Express, on a server";
 export const baseline = "Redis";
 export const isConcurrent = true;
@@ -13,8 +14,8 @@ export function prepare() {
   return prepareApp();
 }
 
-export function run(context) {
-  return measureApps(context, async (isBlocking) => {
+export function setUp(context) {
+  return setUpApps(context, async (isBlocking) => {
     if (context.server.root) {
       const { pids, members } = await context.start({
         args: isBlocking ? ["--blocking-wal-writes"] : [],

@@ -21,7 +21,7 @@ const users = 5_000;
 const maxConnections = 50;
 const turnMs = 500;
 const loads = [
-  { name: "Sessions and limiter", path: "/both", warmUpTurns: 10 },
+  { name: "Sessions and limiter", path: "/both" },
   { name: "Sessions", path: "/sessions" },
   { name: "Every session saved", path: "/sessions", editEvery: 1 },
   { name: "Limiter", path: "/limiter" },
@@ -38,33 +38,41 @@ export function prepare() {
  * `startStore(isBlocking)` resolves to the app's arguments and the processes of its store. The peers
  * always write on their main thread, so this checkout is also measured with `--blocking-wal-writes`.
  */
-export function measureApps(context, startStore) {
+export function setUpApps(context, startStore) {
   const blocking = ", writing on the main thread";
   const checkout = context.server.root;
   return Promise.all([
-    measureApp(context, () => startStore(false), checkout ? [""] : ["", blocking]),
-    checkout === root && measureApp(context, () => startStore(true), [blocking]),
+    setUpApp(context, () => startStore(false), checkout ? [""] : ["", blocking]),
+    ...(checkout === root ? [setUpApp(context, () => startStore(true), [blocking])] : []),
   ]);
 }
 
-async function measureApp({ server, folder, defer, scaled, record }, startStore, suffixes) {
+export function run({ scaled, record }, apps) {
+  const measureApp = async ({ store, takeTurns, suffixes }) => {
+    for (const load of loads) {
+      const { rate, p99Ms, cpuMicros } = await measure(store, () => takeTurns(load, scaled(5)));
+      for (const suffix of suffixes) record(load.name + suffix, { rate, p99Ms, cpuMicros });
+    }
+  };
+  return Promise.all(apps.map(measureApp));
+}
+
+/** Starts an app for all rounds, logs its users in and warms it up with every load. */
+async function setUpApp({ server, folder, defer, scaled }, startStore, suffixes) {
   const { args, pids } = await inTurn(startStore);
   const { app, port } = await inTurn(() => startApp([...args, server.root ?? root], defer));
   const connections = Array.from({ length: maxConnections }, () => new HttpConnection(port));
+  defer(() => connections.map((connection) => connection.close()));
   const headers = await inTurn(() => logIn(connections, scaled(users)));
-  for (const { name, path, inFlight = maxConnections, editEvery = 10, warmUpTurns = 1 } of loads) {
+  const takeTurns = ({ path, inFlight = maxConnections, editEvery = 10 }, count) => {
     const send = (index, lane) => {
       const user = headers[Math.floor(Math.random() * headers.length)];
       return connections[lane].get(index % editEvery === 0 ? `${path}?edit` : path, user);
     };
-    const takeTurns = (count) => driveInTurns({ inFlight, durationMs: turnMs }, send, count);
-    await takeTurns(scaled(warmUpTurns));
-    const store = { pids: [app.pid, ...pids], folder };
-    const { rate, p99Ms, cpuMicros } = await measure(store, () => takeTurns(scaled(5)));
-    for (const suffix of suffixes) record(name + suffix, { rate, p99Ms, cpuMicros });
-  }
-  for (const connection of connections) connection.close();
-  await inTurn(() => app.terminate());
+    return driveInTurns({ inFlight, durationMs: turnMs }, send, count);
+  };
+  for (const load of loads) await takeTurns(load, scaled(3));
+  return { store: { pids: [app.pid, ...pids], folder }, takeTurns, suffixes };
 }
 
 async function startApp(args, defer) {

@@ -9,6 +9,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../src/base/log/logger.ts";
 import { Status } from "../../src/base/status.ts";
 import { Client, type ClientOptions } from "../../src/client/client.ts";
+import type { ServerCallBase } from "../../src/rpc/grpc/server/server-call.ts";
 import type { ServerInterceptor } from "../../src/rpc/grpc/server-types.ts";
 import type { FlagName } from "../../src/store/config/flags/flag-table.ts";
 import { buildServerConfig } from "../../src/store/config/server-config.ts";
@@ -82,8 +83,8 @@ describe.each(["socket", "local"])("%s transport", (kind) => {
     value.fill("b");
     await put;
     const { kvs } = await client.getAll({ prefix: "k" });
-    for (const kv of [await client.get("k"), (await events.next()).value.kv, ...kvs])
-      new Uint8Array(kv.value.buffer).fill(0);
+    for (const kv of [await client.get("k"), (await events.next()).value?.kv, ...kvs])
+      new Uint8Array(kv?.value.buffer as ArrayBuffer).fill(0);
     expect((await client.get("k"))?.text).toBe("a".repeat(size));
     for await (const { kv } of client.watch("k", { startRevision: 1 }))
       return expect(kv.text).toBe("a".repeat(size));
@@ -182,7 +183,7 @@ describe.each(["socket", "local"])("%s transport", (kind) => {
   test("holds back a stream that is not read, and then delivers all of it", async () => {
     let sentBytes = () => 0;
     const begin: ServerInterceptor["begin"] = (call) => {
-      if (call.method.name === "RangeStream") sentBytes = () => call.sentBytes;
+      if (call.method.name === "RangeStream") sentBytes = () => (call as ServerCallBase).sentBytes;
       return undefined;
     };
     const { client } = await start({ interceptors: [{ begin }] });
