@@ -24,16 +24,16 @@ import { publishedFile, readResults, writeResults } from "./support/results-file
 
 /** The sections of a default run, with about the seconds that three rounds of one server take. */
 const sectionSeconds = {
-  embedded: 50,
-  objects: 105,
-  "new-cluster": 65,
-  "many-keys": 85,
-  restore: 55,
+  embedded: 75,
+  objects: 80,
+  "new-cluster": 55,
+  "many-keys": 95,
+  restore: 85,
   kubernetes: 45,
   failover: 45,
 };
 const otherSectionSeconds = 80;
-const defaultMinutes = 18;
+const defaultMinutes = 19;
 const defaultSections = Object.keys(sectionSeconds);
 const extraSections = readdirSync(join(root, "bench/sections"))
   .map((file) => basename(file, ".mjs"))

@@ -102,6 +102,7 @@ const page = {
       ["Full scan, s", "many-keys"],
       ["Restore of a snapshot, until the member serves, s", ...restore("a snapshot")],
       ["The same from an archive, s", ...restore("an archive")],
+      ["Restore of a snapshot, without the start, s", "restore", "Restoring a snapshot, s"],
       ["Compaction, CPU ms", ...upkeep("Compaction")],
       ["The same with 100,000 objects, CPU ms", ...upkeep("Compaction", "100,000")],
       ["Hash for a corruption check, CPU ms", ...upkeep("Hash for a corruption check")],
