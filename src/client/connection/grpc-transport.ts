@@ -125,9 +125,14 @@ function probe(channel: Channel, signal: AbortSignal, token: string | undefined)
   return cluster.memberList({ linearizable: true }, { signal, metadata });
 }
 
-export function transportOver(
-  calls: Pick<Channel, "keepsOrder" | "close"> & { start: StartCall },
-): Transport {
+/** The members that `Channel`, `Failover` and `LocalChannel` have in common. */
+interface CallStarter {
+  readonly start: StartCall;
+  readonly keepsOrder: boolean | undefined;
+  close(): Promise<void>;
+}
+
+export function transportOver(calls: CallStarter): Transport {
   // The stubs need only `start` of a channel.
   const channel = calls as Channel;
   return {
