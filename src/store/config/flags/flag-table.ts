@@ -73,6 +73,7 @@ export const portalOnlyFlags: ReadonlySet<string> = new Set<FlagName>([
   "auto-disarm",
   "auto-repair",
   "bbolt-on-stop",
+  "blocking-wal-writes",
   "client-cert-allowed-cn",
   "compact-when-full",
   "io-threads",
