@@ -92,6 +92,11 @@ const page = {
         "single-key",
         "Resident memory with one key, 11 s later, MiB",
       ],
+      ...["1 to 12", "13 to 24", "37 to 48", "85 to 96"].map((cycles) => [
+        `Own, after each of the bursts ${cycles}`,
+        "bursts",
+        `Cycles ${cycles}, own memory, MiB`,
+      ]),
     ],
   },
   "many-keys": {
@@ -204,7 +209,10 @@ const besideEtcd = [
     "Restart after `kill -9`, s",
   ],
   [["Full scan of these keys, s", "全量扫描这些键，s"], "many-keys", "Full scan, s"],
-  [["Restore of their snapshot, s", "恢复这些键的快照，s"], ...restore("a snapshot")],
+  [
+    ["Restore of their snapshot, until the member serves, s", "恢复这些键的快照直至成员可用，s"],
+    ...restore("a snapshot"),
+  ],
   [
     [
       "Anonymous memory while updating 100,000 objects, MiB",
