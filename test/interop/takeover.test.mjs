@@ -184,7 +184,9 @@ test("restores from the directory of a killed etcd, but not of a running one", a
   } finally {
     await etcd.stop();
   }
-  assert.deepEqual(restore().stderr, "");
+  const { status, stderr } = restore();
+  // On a busy machine, the restore takes long enough to report its progress.
+  assert.deepEqual([status, stderr.replace(/^[a-z ]+( \.\.\.|: \d.* of \d.*)\n/gm, "")], [0, ""]);
   const data = ({ members, ...rest }) => rest;
   await onPortal(next, async (endpoint) =>
     assert.deepEqual(data(await stateOf(endpoint)), data(wanted)),
