@@ -25,7 +25,7 @@ import { type LocalCallOwner, LocalClientCall } from "./local-client-call.ts";
 export interface LocalChannelOptions {
   readonly userAgent: string;
   readonly maxReceiveMessageBytes: number;
-  /** The limit of unfinished calls. Further ones fail. */
+  /** The limit of queued calls. Further ones fail. */
   readonly maxCalls: number;
 }
 
