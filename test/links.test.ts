@@ -1,6 +1,6 @@
 // Checks that every link between the documents points to an existing file and heading.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join, relative, sep } from "node:path";
+import { dirname, join, posix, sep } from "node:path";
 import { expect, test } from "vitest";
 
 const root = dirname(import.meta.dirname);
@@ -15,10 +15,13 @@ test("no link between the documents is dead", () => {
   expect(links.filter(({ from, to }) => !resolves(from, to))).toEqual([]);
 });
 
-test("the manual's index links to every page", () => {
-  const index = proseOf("docs/README.md");
-  const pages = documentsIn("docs").map((page) => relative("docs", page).replaceAll(sep, "/"));
-  expect(pages.filter((page) => !index.includes(`](${page})`))).toEqual(["README.md"]);
+test("the manual's index links to every page, or to the overview of its directory", () => {
+  const pages = documentsIn("docs").map((page) => page.replaceAll(sep, "/"));
+  const isListed = (page: string) => {
+    const index = pages.find((other) => other === `${dirname(page)}.md`) ?? "docs/README.md";
+    return proseOf(index).includes(`](${posix.relative(dirname(index), page)})`);
+  };
+  expect(pages.filter((page) => !isListed(page))).toEqual(["docs/README.md"]);
 });
 
 test("every page that the source, a tool or a deployment names exists", () => {

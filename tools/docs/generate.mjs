@@ -3,9 +3,9 @@
 //     npm run docs               rewrites the pages
 //     npm run docs -- --check    writes nothing, and fails if a page is stale
 //
-// Both forms fail if an exported value has no doc comment.
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+// Both forms fail if a public name has no description.
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
 import { parseArgs } from "node:util";
 import { publishedFile, readResults } from "../../bench/support/results-file.mjs";
 import { ensureBuilt } from "../build.mjs";
@@ -13,7 +13,11 @@ import { root } from "../support.mjs";
 import { layouts } from "./benchmark-layouts.mjs";
 import { fillTables } from "./benchmark-tables.mjs";
 
-/** Each page has a module NAME-page.mjs, whose `blocks` function returns its Markdown blocks. */
+/**
+ * Each page has a module NAME-page.mjs, whose `blocks` function returns its Markdown blocks. The
+ * module may also export `subpages`, which returns the blocks of each page in the directory NAME, and
+ * `problems`, which returns a message for each missing description.
+ */
 const pages = ["flags", "commands", "metrics", "errors"];
 const notice = "<!-- Generated from the code by `npm run docs`. Do not edit. -->";
 
@@ -24,13 +28,27 @@ for (const [page, tables] of Object.entries(layouts))
 ensureBuilt();
 for (const name of pages) {
   // The modules import from dist/, so they can only be loaded after the build.
-  const { blocks } = await import(`./${name}-page.mjs`);
-  const text = `${[notice, ...(await blocks())].join("\n\n")}\n`;
-  update(`docs/reference/${name}.md`, text);
+  const { blocks, subpages, problems } = await import(`./${name}-page.mjs`);
+  update(`docs/reference/${name}.md`, textOf(await blocks()));
+  if (subpages) updateDirectory(`docs/reference/${name}`, await subpages());
+  for (const message of (await problems?.()) ?? []) reportProblem(message);
 }
 const { undocumentedExports } = await import("./undocumented-exports.mjs");
 for (const name of await undocumentedExports())
   reportProblem(`${name} has no doc comment. Add one.`);
+
+function textOf(blocks) {
+  return `${[notice, ...blocks].join("\n\n")}\n`;
+}
+
+function updateDirectory(directory, topics) {
+  if (!check) mkdirSync(join(root, directory), { recursive: true });
+  for (const [topic, blocks] of Object.entries(topics))
+    update(`${directory}/${topic}.md`, textOf(blocks));
+  for (const file of readdirSync(join(root, directory)))
+    if (file.endsWith(".md") && !(basename(file, ".md") in topics))
+      reportProblem(`${directory}/${file} is no longer generated. Delete it.`);
+}
 
 function update(page, text) {
   const file = join(root, page);
