@@ -13,7 +13,9 @@ test("a program that exits right after a write keeps its audit record", async ()
     import { statSync } from "node:fs";
     import { Portal } from "portal-kv";
     const { client } = await Portal.start({ memory: true, flags: { "audit-log": process.argv[1] } });
-    while (statSync(process.argv[1]).size === 0) await client.get("a");
+    // An exit during the write of AuditStart would rightly leave no AuditStop.
+    const isWriting = () => process.getActiveResourcesInfo().some((it) => it.startsWith("FSReq"));
+    while (statSync(process.argv[1]).size === 0 || isWriting()) await client.get("a");
     await client.put("last", "1");
     process.exit();`;
   await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", program, file]);
