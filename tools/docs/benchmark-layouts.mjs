@@ -5,6 +5,7 @@
 //     heading      the heading of its first column
 //     rows         each is [label, section, row, figure]. The row defaults to the label.
 //     figures      the figures of every row; without them, each row shows its own figure or "value"
+//     names        the headings of these figures, if they are not the English ones
 //     section      instead of `rows`, shows every row of this section
 //     peer         the heading of the other server's columns (default "etcd")
 //     hasRatios    false shows the spread of each server's values instead of that of their ratio
@@ -14,7 +15,6 @@ const objects = (section, suffix) =>
   ["Create", "Update", "Get"].map((row) => [row + suffix, section, row]);
 const upkeep = (job, count = "1,000,000") => ["upkeep", `${job}, ${count} objects, ms of CPU`];
 const restore = (format) => ["restore", `Restoring ${format} and starting the member, s`];
-const outage = ["failover", "Write outage after `kill -9` of the leader, ms"];
 const kubernetes = ["kubernetes", "Create, update and list ConfigMaps, per write"];
 
 const page = {
@@ -156,95 +156,32 @@ const page = {
   },
 };
 
-/** The rows of the READMEs have an English and a Chinese label. */
-const besideEtcd = [
-  [
-    [
-      "CPU time to update an object of 3 kB under watchers, µs",
-      "有监听者时更新一个 3 kB 对象的 CPU 时间，µs",
-    ],
-    "objects",
-    "Update",
-    "cpuMicros",
-  ],
-  [
-    ["CPU time to read such an object, µs", "读取这样一个对象的 CPU 时间，µs"],
-    "objects",
-    "Get",
-    "cpuMicros",
-  ],
-  [
-    [
-      "CPU time per write from a real Kubernetes API server, µs",
-      "真实的 Kubernetes API server 每次写入的 CPU 时间，µs",
-    ],
-    ...kubernetes,
-    "cpuMicros",
-  ],
-  [
-    [
-      "p99 latency at 100 writes per second on one member, ms",
-      "单个成员每秒 100 次写入时的 p99 延迟，ms",
-    ],
-    "tail",
-    "One member, 100 per second",
-    "p99Ms",
-  ],
-  [
-    ["The same on three members, ms", "三个成员时的同一指标，ms"],
-    "tail",
-    "Three members, 100 per second",
-    "p99Ms",
-  ],
-  [
-    ["The same in their first 15 s, ms", "三个成员启动后最初 15 s 的同一指标，ms"],
-    "new-cluster",
-    "First 15 s",
-    "p99Ms",
-  ],
-  [["Write outage when the leader is killed, ms", "leader 被杀掉后的写入中断时间，ms"], ...outage],
-  [
-    ["Restart with 1,000,000 keys, s", "存有 1,000,000 个键时的重启时间，s"],
-    "many-keys",
-    "Restart after `kill -9`, s",
-  ],
-  [["Full scan of these keys, s", "全量扫描这些键，s"], "many-keys", "Full scan, s"],
-  [
-    ["Restore of their snapshot, until the member serves, s", "恢复这些键的快照直至成员可用，s"],
-    ...restore("a snapshot"),
-  ],
-  [
-    [
-      "Anonymous memory while updating 100,000 objects, MiB",
-      "更新 100,000 个对象时的匿名内存，MiB",
-    ],
-    "objects",
-    "Update",
-    "memoryMiB",
-  ],
-];
-const besideSqlite = [
-  [["Durable put, µs", "持久化写入，µs"], "embedded", "Put", "callMicros"],
-  [
-    ["The same, writing on the main thread, µs", "在主线程上写入时的同一指标，µs"],
-    "embedded",
-    "Put, writing on the main thread",
-    "callMicros",
-  ],
-  [["Get, µs", "读取，µs"], "embedded", "Get", "callMicros"],
-];
+/** The faults that the READMEs show, each with its Chinese label. */
+const faults = {
+  "The leader stops cleanly": "leader 正常停止",
+  "The leader is killed": "leader 被杀掉",
+  "The leader's disk hangs": "leader 的磁盘挂起",
+  "The leader's disk is full": "leader 的磁盘已满",
+  "The leader is cut off from its peers": "leader 与其他成员断开",
+  "A follower's disk hangs": "follower 的磁盘挂起",
+  "Another client floods costly writes": "另一个客户端大量发送高开销写入",
+};
+const readme = {
+  heading: "Fault",
+  figures: ["failedCalls", "slowestCallMs", "lostLeases"],
+  hasRatios: false,
+  rows: Object.keys(faults).map((row) => [row, "clients"]),
+};
+const chineseReadme = {
+  ...readme,
+  heading: "故障",
+  names: { failedCalls: "失败的调用", slowestCallMs: "最慢的调用，ms", lostLeases: "丢失的租约" },
+  rows: Object.entries(faults).map(([row, label]) => [label, "clients", row]),
+};
 
 /** Maps each file to its tables, by the names in their markers. */
 export const layouts = {
   "docs/benchmarks.md": page,
-  "README.md": readme(0, ["Lower is better", "Embedded, one call at a time"], "Ratio"),
-  "README.zh-CN.md": readme(1, ["越低越好", "嵌入式，逐个调用"], "比值"),
+  "README.md": { faults: readme },
+  "README.zh-CN.md": { faults: chineseReadme },
 };
-
-function readme(language, headings, ratioHeading) {
-  const translate = (rows) => rows.map(([labels, ...source]) => [labels[language], ...source]);
-  return {
-    etcd: { heading: headings[0], ratioHeading, rows: translate(besideEtcd) },
-    sqlite: { heading: headings[1], ratioHeading, rows: translate(besideSqlite), peer: "SQLite" },
-  };
-}

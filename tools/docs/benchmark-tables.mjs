@@ -14,20 +14,13 @@ export function fillTables(text, layouts, results) {
 }
 
 function formatComparison(layout, results) {
-  const {
-    heading,
-    section,
-    figures,
-    peer = "etcd",
-    hasRatios = true,
-    ratioHeading = "Ratio",
-  } = layout;
+  const { heading, section, figures, peer = "etcd", hasRatios = true, names = units } = layout;
   const rows =
     layout.rows ?? Object.keys(results[section]?.rows ?? {}).map((row) => [row, section]);
   const hasRatio = (figure) => hasRatios && figure !== "worst";
   const headings = (figures ?? ["value"]).flatMap((figure) => [
-    ...[peer, "Portal"].map((server) => `${server} ${units[figure]}`.trim()),
-    ...(hasRatio(figure) ? [ratioHeading] : []),
+    ...[peer, "Portal"].map((server) => `${server} ${names[figure]}`.trim()),
+    ...(hasRatio(figure) ? ["Ratio"] : []),
   ]);
   const formatRow = ([label, source, row = label, ownFigure = "value"]) => {
     const found = results[source].rows[row];
