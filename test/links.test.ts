@@ -1,7 +1,9 @@
 // Checks that every link between the documents points to an existing file and heading.
+
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, posix, sep } from "node:path";
 import { expect, test } from "vitest";
+import { relativeLinks, withoutCode } from "./support/markdown-links.ts";
 
 const root = dirname(import.meta.dirname);
 const pagePath = /\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g;
@@ -9,7 +11,7 @@ const anchorsByPath = new Map<string, Set<string>>();
 
 test("no link between the documents is dead", () => {
   const links = documentsIn(".").flatMap((from) =>
-    Array.from(proseOf(from).matchAll(/\]\((?!\w+:)(\S+?)\)/g), ([, to = ""]) => ({ from, to })),
+    relativeLinks(readFileSync(join(root, from), "utf8")).map((to) => ({ from, to })),
   );
   expect(links.length).toBeGreaterThan(100);
   expect(links.filter(({ from, to }) => !resolves(from, to))).toEqual([]);
@@ -72,6 +74,5 @@ function anchorOf(heading: string): string {
 }
 
 function proseOf(path: string): string {
-  const parts = readFileSync(join(root, path), "utf8").split(/^```/m);
-  return parts.filter((_, at) => at % 2 === 0).join("");
+  return withoutCode(readFileSync(join(root, path), "utf8"));
 }

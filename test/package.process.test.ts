@@ -1,5 +1,6 @@
 // Packs the npm package, unpacks it into an empty project and uses it from JavaScript and
 // TypeScript. The project sees only the packages that package.json lists as dependencies.
+
 import { execFile, spawn } from "node:child_process";
 import {
   existsSync,
@@ -18,6 +19,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { codeBlocks } from "./support/code-blocks.ts";
+import { relativeLinks } from "./support/markdown-links.ts";
 import { startPortal } from "./support/servers.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -87,15 +89,21 @@ test("the package has no development files, and contains every file that it impo
   const folders = new Set(files.map((path) => path.split("/")[0]));
   const readme = ["README.md", "README.zh-CN.md"];
   expect([...folders].sort()).toEqual([
+    "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
     "LICENSE",
     ...readme,
+    "SECURITY.md",
+    "STYLE.md",
     "bin",
     "deploy",
     "dist",
+    "docs",
+    "examples",
     "package.json",
     "proto",
   ]);
-  const useless = /\.map$|\.test\.|\btesting\b|\/\.|\/(test|fake)-/;
+  const useless = /\.map$|\.test\.|\btesting\b(?!\.md)|\/\.|\/(test|fake)-/;
   expect(files.filter((path) => useless.test(path))).toEqual([]);
 
   const missing: string[] = [];
@@ -110,6 +118,19 @@ test("the package has no development files, and contains every file that it impo
     }
   }
   expect(missing).toEqual([]);
+});
+
+test("the package has every file that its pages link to, except the source that contributors need", () => {
+  const isForContributors = /^(docs\/internals\/|ARCHITECTURE|CONTRIBUTING|STYLE)/;
+  const links = packedFiles()
+    .filter((path) => path.endsWith(".md"))
+    .flatMap((from) =>
+      relativeLinks(readFileSync(join(installed, from), "utf8"))
+        .map((link) => ({ from, to: join(dirname(from), link.replace(/#.*/, "")) }))
+        .filter(({ to }) => to.startsWith("docs/") || !isForContributors.test(from)),
+    );
+  expect(links).toContainEqual({ from: "README.md", to: "docs/README.md" });
+  expect(links.filter(({ to }) => !existsSync(join(installed, to)))).toEqual([]);
 });
 
 test("the README's programs embed the store and watch a typed value from a second process", async () => {

@@ -4,6 +4,7 @@
 //
 // The long form runs every combination of package manager, source and Node version. The others use
 // each at least once.
+
 import { mkdtempSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -14,6 +15,7 @@ import { isLong } from "../support/length.ts";
 import { checkExecutable } from "./executable.mjs";
 import { checkCompilers, checkMainJob, install } from "./installed.mjs";
 import { managers, nodes, Shell } from "./shell.mjs";
+import { checkTour } from "./tour.mjs";
 
 const defaultMatrix = [
   ["npm 10", "tarball", "Node 22"],
@@ -44,11 +46,13 @@ beforeEach(() => {
 afterEach(() => rm(folder, { recursive: true, force: true }));
 
 test.for(isLong ? all : defaultMatrix)(
-  "%s installs from %s on %s",
+  "%s installs from %s on %s, and the package runs the README's tour",
   async ([manager, source, node]) => {
     const shell = await Shell.withTools(folder, [nodes[node], managers[manager].tool]);
     await install(shell, managers[manager], sources[source]);
     await checkMainJob(shell, managers[manager]);
+    await rm(join(folder, "portal-data"), { recursive: true });
+    await checkTour(shell, managers[manager]);
   },
 );
 

@@ -3,14 +3,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { isAsDocumented, stepsOf } from "../support/manual-page.ts";
+import { isAsDocumented, tourSteps } from "../support/manual-page.ts";
 import { ManualShell } from "../support/manual-shell.ts";
 
 const root = join(import.meta.dirname, "../..");
-const readme = readFileSync(join(root, "README.md"), "utf8");
-const steps = stepsOf(
-  readme.replaceAll("```console", "```console tested").replace(/^ +\.{3}$/gm, "..."),
-);
+const steps = tourSteps(readFileSync(join(root, "README.md"), "utf8"));
 
 let shell: ManualShell;
 beforeAll(async () => {

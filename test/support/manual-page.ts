@@ -23,6 +23,13 @@ export function stepsOf(page: string): Step[] {
   });
 }
 
+/** Returns the steps of all console blocks, which the README does not mark as tested. */
+export function tourSteps(readme: string): Step[] {
+  return stepsOf(
+    readme.replaceAll("```console", "```console tested").replace(/^ +\.{3}$/gm, "..."),
+  );
+}
+
 /** A backslash at the end of a line, or a here-document, continues a command. */
 function consoleSteps(block: string): Step[] {
   const steps: { command: string; expected: string[] }[] = [];
