@@ -119,7 +119,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       for m in m1 m2 m3; do stop $m.yaml; start $m.yaml; healthy; done`,
     finish: `wait $puts; cat puts.txt; test "$(grep -cx OK puts.txt)" = 40`,
   },
-  "reference/limits.md": {
+  "reference/rate-limits.md": {
     setUp: "",
     before: [["portal put /jobs/1", "healthy"]],
   },

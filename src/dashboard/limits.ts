@@ -1,4 +1,4 @@
-// The limits that both the dashboard's server and its page apply. See docs/reference/limits.md.
+// The limits that both the dashboard's server and its page apply. See docs/reference/dashboard.md.
 
 /** Maximum size of an uploaded value. The store's own request limit is usually lower. */
 export const maxUploadBytes = 10 * 1024 * 1024;

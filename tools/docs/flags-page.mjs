@@ -7,7 +7,7 @@ import { environmentName } from "../../dist/src/store/config/sources/arguments.j
 import { code, prose, table } from "./markdown.mjs";
 
 const introduction = `This page lists the flags of \`portal server\` and \`bin/etcd\`. You can also set each flag with the environment variable
-below its name, or with a key in the YAML file of \`--config-file\` (\`ETCD_CONFIG_FILE\`). [That file](store.md#configuration-files) replaces
+below its name, or with a key in the YAML file of \`--config-file\` (\`ETCD_CONFIG_FILE\`). [That file](configuration.md#configuration-files) replaces
 etcd's flags and variables. These exist only in Portal, and apply beside a file that does not set them:
 ${[...portalOnlyFlags].map((name) => `\`--${name}\``).join(", ")}.`;
 
