@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { PlanWorld, type TestSpec } from "../../planner/testing/plan-world.ts";
 import { replaceWorker, restartWorker } from "../../shared/changes/worker-changes.ts";
 import { readWorkerHistory } from "../../shared/changes/worker-history.ts";
-import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
+import { agentFeatures, type WorkerSpec } from "../../shared/model/worker-spec.ts";
 import { editWorker, latestDeploy, rollBackWorker } from "./roll-back.ts";
 
 const code = (digit: number) => ({
@@ -62,6 +62,21 @@ test("a rollback restores the dump command of the earlier code, and never ends t
   change({ ...code(3), dumpCommand: "./new" });
   expect(await rollBack()).toMatchObject({ ...code(2), dumpCommand: "./old" });
   expect(await rollBack()).toMatchObject({ ...code(1), dumpCommand: "./old" });
+});
+
+test("a token's dump command stays isolated after a rollback to an operator's code", async () => {
+  const { world, change, rollBack } = open();
+  world.agent("b", { features: [...agentFeatures, "isolation"] });
+  const ofToken = { isolated: true, dumpCommand: "./dump" };
+  change({ ...code(2), ...ofToken });
+  expect(await rollBack()).toMatchObject({ ...code(1), ...ofToken });
+});
+
+test("a rollback undoes a token's deploy that no agent can isolate", async () => {
+  const { spec, change, rollBack } = open();
+  const before = spec();
+  change({ ...code(2), isolated: true, dumpCommand: "./dump" });
+  expect(await rollBack()).toEqual(before);
 });
 
 test("repeated rollbacks go further back, and skip code that never succeeded", async () => {
