@@ -45,11 +45,14 @@ test.runIf(canIsolate)("a token deploys, observes and rolls back its app", async
   mkdirSync(code);
   writeFileSync(join(code, ".env"), "PASSWORD=hunter2\n");
   writeFileSync(join(code, "version"), "one");
+  const asApp = "test $(id -un) = portal-app-shop";
   await run(
     laptop,
     "worker deploy shop",
     ...[code, "--secret-file", join(code, ".env"), "--keep", "data", "update.healthyMs=0"],
-    ...["--build", "cp version built", "--release", "cat built >> data/migrated"],
+    ...["--build", `${asApp} && cp version built`],
+    ...["--release", `${asApp} && cat built >> data/migrated`],
+    `checks.ready.probe.command=${JSON.stringify(["sh", "-c", asApp])}`,
     ...["--", "sh", "-c", 'echo "$(id -un) serves $(cat built)"; exec sleep 600'],
   );
   await expect.poll(() => run(laptop, "worker logs shop")).toContain("portal-app-shop serves one");
