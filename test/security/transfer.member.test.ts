@@ -3,11 +3,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fastify from "fastify";
 import { expect, test } from "vitest";
+import { silentLogger } from "../../src/base/log/logger.ts";
+import { openTransferServer } from "../../src/cli/server/transfer-server.ts";
 import { Client } from "../../src/client/index.ts";
-import { ClientStore } from "../../src/scheduler/shared/store/client-store.ts";
-import { transferRoutes } from "../../src/scheduler/transfer/rest/routes.ts";
 import { TestAuthority } from "../../src/store/config/testing/test-authority.ts";
 import { AuthFixture } from "../../src/store/server/testing/auth-fixture.ts";
 
@@ -28,23 +27,23 @@ test("unauthenticated callers do not act as the user in Transfer's certificate",
   });
   const tls = { ca: authority.cert, cert: transfer.cert, key: transfer.key };
   const client = new Client({ endpoints: fixture.server.clientUrls, tls });
-  const anonymous = client.as("");
-  const server = fastify({ forceCloseConnections: true });
+  const server = await openTransferServer(
+    { host: "127.0.0.1", port: 0, hosts: [], hasDashboard: false },
+    { client, log: silentLogger },
+  );
   try {
     await client.auth.userAdd("root", { password: "secret" });
     await client.auth.userGrantRole("root", "root");
     await client.auth.enable();
     await client.put("a", "Transfer itself may");
 
-    await server.register(transferRoutes, { store: new ClientStore(anonymous), client });
     const create = async (name: string, headers: Record<string, string>) => {
-      const payload = { name, run: { command: ["true"] } };
-      const request = { method: "POST", url: "/manage/create", payload } as const;
-      const { statusCode } = await server.inject({
-        ...request,
-        headers: { host: "127.0.0.1:2377", ...headers },
+      const { status } = await fetch(new URL("/manage/create", server.url), {
+        method: "POST",
+        headers: { "content-type": "application/json", ...headers },
+        body: JSON.stringify({ name, run: { command: ["true"] } }),
       });
-      return statusCode;
+      return status;
     };
     expect(await create("a", {})).toBe(401);
     expect(await create("b", { authorization: "Bearer made-up.1" })).toBe(401);
@@ -52,7 +51,6 @@ test("unauthenticated callers do not act as the user in Transfer's certificate",
     expect(await create("c", { authorization: `Basic ${basic}` })).toBe(201);
   } finally {
     await server.close();
-    await anonymous.close();
     await client.close();
     await fixture.close();
     rmSync(folder, { recursive: true });

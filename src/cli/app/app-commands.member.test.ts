@@ -1,6 +1,6 @@
 // Tests the commands that deploy, inspect and operate an app.
 
-import { rmSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { describe, expect, test } from "vitest";
@@ -47,6 +47,9 @@ describe("deploy", () => {
       "environment: { A: b }\nrelease: ./migrate\nprocesses:\n  web: { run: a, count: 3 }\n  job: b";
     const { write, configure } = await project("truth", full);
     write(".env", "KEY=hunter2");
+    // The rule for files that look secret skips node_modules, so only its name excludes this one.
+    mkdirSync("node_modules");
+    write("node_modules/.env", "KEY=hunter2");
     write("app.js", "the code");
     process.chdir("src");
     expect(await succeed("deploy")).toContain("visitors cannot reach truth");

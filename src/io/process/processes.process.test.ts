@@ -54,6 +54,14 @@ describe("a process", () => {
     expect(held.output()).toBe(`before\na  b'"$c|x y|/\n`);
   });
 
+  test("writes directly to its log file, without a pipe that could fill up", async () => {
+    const script = "test -f /dev/fd/1 && test -f /dev/fd/2 && echo direct";
+    const held = await spawn(["sh", "-c", script], { statusPath: join(folder, "direct") });
+    held.release();
+    await held.ended;
+    expect(held.output()).toBe("direct\n");
+  });
+
   test("writes its exit status to the status file", async () => {
     const statusPath = join(folder, "status");
     const done = await spawn(["sh", "-c", "exit 7"], { statusPath });

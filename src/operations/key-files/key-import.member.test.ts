@@ -117,6 +117,15 @@ test("a plan classifies every key and writes nothing", async () => {
   expect(await client.get("plan/other")).toMatchObject({ lease: lease.id, version: 3 });
 });
 
+test("an import keeps the keys that its file lacks", async () => {
+  for (const key of ["a", "c"]) await client.put(`keep/${key}`, "old");
+  const file = parse(await exportText("keep/"));
+  for (const key of ["a", "a/1", "b", "c"]) await client.put(`keep/${key}`, "new");
+  await importFile(file, { prefix: "keep/" });
+  const stored = Object.fromEntries(await contents("keep/"));
+  expect(stored).toEqual({ a: "old", "a/1": "new", b: "new", c: "old" });
+});
+
 test("keys that were changed, created or deleted after the preview are left alone", async () => {
   await importFile(fileOf({ "race/changed": "old", "race/deleted": "old", "race/quiet": "old" }));
   const names = ["changed", "created", "deleted", "quiet"];

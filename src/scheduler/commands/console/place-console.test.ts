@@ -68,6 +68,12 @@ test("an agent of an earlier release is avoided, or else named", async () => {
   expect(await place()).toMatchObject({ agent: "b" });
 });
 
+test("an isolated worker's dump does not join an earlier generation that is not isolated", async () => {
+  const { addInstance, place } = await open({ isolated: true });
+  await addInstance("a", "0", 1, true);
+  await expect(place()).rejects.toThrow("--isolate-apps");
+});
+
 test("a token's console needs an agent that isolates apps", async () => {
   const { addInstance, place } = await open();
   await addInstance("a", "0", 3, true);

@@ -119,6 +119,19 @@ test.each([
   },
 );
 
+test("the debug log has no value, even of a slow or refused request", async () => {
+  const fixture = await start({ "warning-unary-request-duration": "1ns" });
+  const caller = fixture.caller();
+  const [key, value] = [bytes("/app/a"), Buffer.from("hunter2-value")];
+  await caller.put("/app/a", { value });
+  expect(await caller.put("/app/a", { value, lease: 1n })).toContain("lease not found");
+  await caller.get("/app/a");
+  await caller.kv.txn({ success: [{ request: { $case: "requestPut", value: { key, value } } }] });
+  await expect.poll(() => fixture.lines.join()).toContain("KV/Txn");
+  for (const form of [`${value}`, value.toString("base64"), value.toString("hex"), value.join()])
+    expect(fixture.lines.join()).not.toContain(form);
+});
+
 test("a flood is estimated, while its large calls and other connections are counted exactly", async () => {
   const fixture = await start();
   const flood = fixture.caller({}, { userAgent: "flood" });
