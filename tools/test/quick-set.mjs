@@ -48,6 +48,7 @@ const staticChecks = [
   "tools/test/quick-set.",
   "test/architecture.",
   "test/links.",
+  "test/promises.",
   "test/translations.",
 ];
 
