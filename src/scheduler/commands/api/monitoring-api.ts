@@ -7,36 +7,63 @@ import { agentViewSchema, eventViewSchema, workerViewSchema } from "./api.ts";
 
 /** Query of GET /manage/workers/:name/logs, which responds with text/plain. */
 export const logsQuerySchema = z.strictObject({
-  /**
-   * Selects one instance. By default all are shown, and each line is prefixed with its instance.
-   */
-  slot: slotSchema.optional(),
-  /** Includes the other processes of the app that the worker is named after. */
-  app: z.stringbool().optional(),
-  /** Returns a site's request log instead of the instances' output. */
-  requests: z.stringbool().optional(),
-  /** With `requests`, returns each line as a JSON object. */
-  json: z.stringbool().optional(),
-  /** Adds a site's failed requests to the instances' output. */
-  failures: z.stringbool().optional(),
-  /** Number of lines to read from the end of each log. The default is 100, or all with `since`. */
-  lines: z.coerce.number().int().min(0).max(100_000).optional(),
-  /** Omits earlier lines. An age such as "10m", or a time in ISO 8601. */
-  since: z.string().max(64).optional(),
-  /** Prefixes each line with its time. */
-  timestamps: z.stringbool().optional(),
-  follow: z.stringbool().default(false),
-  /** Selects only the logs on this agent. */
-  agent: nameSchema.optional(),
-  /** Selects one stream of a worker with `logs.stderrApart`. The default is both. */
-  stream: z.enum(["stdout", "stderr"]).optional(),
-  /**
-   * Searches the whole retained log for this text, ignoring case, and returns the last `lines`
-   * matches.
-   */
-  search: z.string().min(1).max(1000).optional(),
-  /** Returns the whole retained log as a file attachment. */
-  download: z.stringbool().default(false),
+  slot: slotSchema
+    .optional()
+    .describe("Selects one instance, such as `0`. Default: all instances."),
+  app: z
+    .stringbool()
+    .optional()
+    .describe(
+      "With `true`, includes the other processes of the app that the worker is named after.",
+    ),
+  requests: z
+    .stringbool()
+    .optional()
+    .describe("With `true`, returns a site's request log instead of the instances' output."),
+  json: z
+    .stringbool()
+    .optional()
+    .describe("With `true`, returns each line of `requests` as a JSON object."),
+  failures: z
+    .stringbool()
+    .optional()
+    .describe("With `true`, adds a site's failed requests to the instances' output."),
+  lines: z.coerce
+    .number()
+    .int()
+    .min(0)
+    .max(100_000)
+    .optional()
+    .describe(
+      "The number of lines to read from the end of each log. Default: `100`, or all with `since`.",
+    ),
+  since: z
+    .string()
+    .max(64)
+    .optional()
+    .describe("Omits earlier lines. It is an age such as `10m`, or a time in ISO 8601."),
+  timestamps: z.stringbool().optional().describe("With `true`, prefixes each line with its time."),
+  follow: z
+    .stringbool()
+    .default(false)
+    .describe("With `true`, streams new lines until the client disconnects."),
+  agent: nameSchema.optional().describe("Selects only the logs on this agent."),
+  stream: z
+    .enum(["stdout", "stderr"])
+    .optional()
+    .describe("Selects one stream of a worker with `logs.stderrApart`. Default: both."),
+  search: z
+    .string()
+    .min(1)
+    .max(1000)
+    .optional()
+    .describe(
+      "Searches the whole retained log for this text, ignoring case, and returns the last `lines` matches.",
+    ),
+  download: z
+    .stringbool()
+    .default(false)
+    .describe("With `true`, returns the whole retained log as a file attachment."),
 });
 
 /**
@@ -59,7 +86,9 @@ export const logSourceListSchema = z
   .meta({ id: "LogSourceList" });
 
 /** Query of GET /manage/workers/:name/usage and GET /manage/agents/:name/usage. */
-export const usageQuerySchema = z.strictObject({ span: z.enum(["hour", "day"]).default("hour") });
+export const usageQuerySchema = z.strictObject({
+  span: z.enum(["hour", "day"]).default("hour").describe("The period to return, which ends now."),
+});
 
 /** Usage history as columns of equal length, oldest first. A step without a reading is null. */
 export const usageViewSchema = z
@@ -75,8 +104,10 @@ export const usageViewSchema = z
   })
   .meta({ id: "Usage" });
 
-/** Query of GET /manage/workers/:name/traffic. With `app`, all sites of the app are summed. */
-export const trafficQuerySchema = usageQuerySchema.extend({ app: z.stringbool().optional() });
+/** Query of GET /manage/workers/:name/traffic. */
+export const trafficQuerySchema = usageQuerySchema.extend({
+  app: z.stringbool().optional().describe("With `true`, sums all sites of the app."),
+});
 
 /** An estimated percentile of the time until a response begins. It is null without requests. */
 const latencySchema = z.number().nullable();
@@ -112,10 +143,16 @@ export const trafficViewSchema = z
  * They are returned oldest first.
  */
 export const eventsQuerySchema = z.strictObject({
-  after: z.string().max(100).optional(),
-  limit: z.coerce.number().int().min(1).max(1000).default(100),
-  worker: nameSchema.optional(),
-  agent: nameSchema.optional(),
+  after: z.string().max(100).optional().describe("The `id` of the last event that the client has."),
+  limit: z.coerce
+    .number()
+    .int()
+    .min(1)
+    .max(1000)
+    .default(100)
+    .describe("The most events to return."),
+  worker: nameSchema.optional().describe("Selects only the events of this worker."),
+  agent: nameSchema.optional().describe("Selects only the events of this agent."),
 });
 
 export const eventListSchema = z

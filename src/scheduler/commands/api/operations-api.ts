@@ -15,14 +15,27 @@ const dryRun = z
 
 export const deployRequestSchema = z
   .strictObject({
-    artifact: artifactSchema,
+    artifact: artifactSchema.describe(
+      "The new code, which is an uploaded archive or one at a URL.",
+    ),
     // `deploy` validates the settings itself, because it must see which of them were omitted.
     settings: z
       .record(z.string(), z.unknown())
       .optional()
-      .describe("All settings, as in CreateRequest. If omitted, the stored ones apply."),
-    secrets: z.record(z.string(), z.string()).default({}).describe("Values to store as secrets."),
-    waitMs: z.number().int().min(0).max(3_600_000).optional(),
+      .describe(
+        "All settings, as in the body of `POST /manage/create`. If omitted, the stored ones apply.",
+      ),
+    secrets: z
+      .record(z.string(), z.string())
+      .default({})
+      .describe("Maps variables to the values to store as their secrets."),
+    waitMs: z
+      .number()
+      .int()
+      .min(0)
+      .max(3_600_000)
+      .optional()
+      .describe("How long the response waits for the outcome. Default: no wait."),
   })
   .meta({ id: "DeployRequest" });
 
@@ -31,7 +44,14 @@ export const deployViewSchema = z
   .meta({ id: "Deploy" });
 
 export const applyRequestSchema = z
-  .strictObject({ workers: z.array(createRequestSchema).min(1).max(1000), dryRun })
+  .strictObject({
+    workers: z
+      .array(createRequestSchema)
+      .min(1)
+      .max(1000)
+      .describe("The complete settings of each worker."),
+    dryRun,
+  })
   .meta({ id: "ApplyRequest" });
 
 export const appliedViewSchema = z
@@ -48,21 +68,36 @@ export const appliedListSchema = z
   .object({ workers: z.array(appliedViewSchema) })
   .meta({ id: "AppliedList" });
 
-/**
- * Body of POST /manage/agents/:name/drain. `off` ends the drain. With `waitMs`, the response waits
- * until the agent is empty and its services are ready elsewhere, and is 409 if that takes longer.
- */
 export const drainRequestSchema = z
   .strictObject({
-    off: z.boolean().default(false),
-    reason: z.string().max(1000).default(""),
-    waitMs: z.number().int().min(0).max(3_600_000).optional(),
+    off: z
+      .boolean()
+      .default(false)
+      .describe("Ends the drain, so that the agent accepts instances again."),
+    reason: z
+      .string()
+      .max(1000)
+      .default("")
+      .describe("A note for other operators, which is stored with the drain."),
+    waitMs: z
+      .number()
+      .int()
+      .min(0)
+      .max(3_600_000)
+      .optional()
+      .describe(
+        "How long the response waits until the agent is empty and its services are ready elsewhere. It is 409 if that takes longer. Default: no wait.",
+      ),
   })
   .meta({ id: "DrainRequest" });
 
-/** Body of POST /manage/rebalance. Without `worker`, all services are considered. */
 export const rebalanceRequestSchema = z
-  .strictObject({ worker: nameSchema.optional(), dryRun })
+  .strictObject({
+    worker: nameSchema
+      .optional()
+      .describe("Moves only the instances of this service. Default: all services."),
+    dryRun,
+  })
   .meta({ id: "RebalanceRequest" });
 
 export const rebalanceViewSchema = z
@@ -76,7 +111,10 @@ export const rebalanceViewSchema = z
 
 export const webhookRequestSchema = z
   .strictObject({
-    url: z.url({ protocol: /^https?$/, error: "must be an http or https URL" }).max(4096),
+    url: z
+      .url({ protocol: /^https?$/, error: "must be an http or https URL" })
+      .max(4096)
+      .describe("The HTTP or HTTPS URL to which each alert is posted."),
   })
   .meta({ id: "WebhookRequest" });
 

@@ -2,15 +2,12 @@
 // importers produce the same request as POST /manage/create.
 
 import { z } from "zod";
+import { withoutDefault } from "../../shared/model/field-types.ts";
 import { nameSchema } from "../../shared/model/names.ts";
-import { updateSchema, workerSpecSchema } from "../../shared/model/worker-spec.ts";
+import { updateSchema } from "../../shared/model/supervision.ts";
+import { workerSpecSchema } from "../../shared/model/worker-spec.ts";
 
 const count = workerSpecSchema.shape.count.unwrap();
-
-const updateOrder = updateSchema.shape.order
-  .unwrap()
-  .optional()
-  .describe("The default is start-first for a site, and stop-first otherwise.");
 
 const threadCount = z.number().int().min(1).max(1024);
 
@@ -23,20 +20,28 @@ export const createRequestSchema = workerSpecSchema
   .extend({
     count: count
       .optional()
-      .describe("If omitted, an existing worker keeps its count and a new one gets 1."),
-    update: updateSchema.extend({ order: updateOrder }).prefault({}),
-    taskName: nameSchema.optional(),
-    threadCount: threadCount.optional(),
+      .describe(
+        "The number of instances. With a schedule, it is the number in each run. Default: the current count, or 1 for a new worker.",
+      ),
+    update: updateSchema
+      .extend({ order: withoutDefault(updateSchema.shape.order) })
+      .prefault({})
+      .meta({ ...workerSpecSchema.shape.update.meta() }),
+    taskName: nameSchema.optional().describe("An alias for `name`."),
+    threadCount: threadCount.optional().describe("An alias for `run.threadCount`."),
   })
   .meta({ id: "CreateRequest" });
 
 export type CreateRequest = z.input<typeof createRequestSchema>;
-/**
- * Optimistic concurrency for all changes. If the worker's revision differs from `expectedRevision`,
- * the request fails with 409. The If-Match header has the same effect. Without either, the change
- * is unconditional.
- */
-const expected = { expectedRevision: z.number().int().min(1).optional() };
+
+const expected = {
+  expectedRevision: z
+    .number()
+    .int()
+    .min(1)
+    .optional()
+    .describe("The request fails with 409 unless the worker has this `revision`."),
+};
 
 /**
  * Body of PUT /manage/workers/:name. It is the complete new specification, in which the name and
@@ -47,13 +52,22 @@ export const replaceRequestSchema = createRequestSchema
   .meta({ id: "ReplaceRequest" });
 
 export const scaleRequestSchema = z
-  .strictObject({ count, ...expected })
+  .strictObject({ count: count.describe("The new number of instances."), ...expected })
   .meta({ id: "ScaleRequest" });
 
 /** Optional body of the restart, stop and start requests. */
 export const changeRequestSchema = z.strictObject(expected).meta({ id: "ChangeRequest" });
 
-/** Body of the roll-back request. The default generation is the last earlier one that succeeded. */
 export const rollBackRequestSchema = z
-  .strictObject({ generation: z.number().int().min(1).optional(), ...expected })
+  .strictObject({
+    generation: z
+      .number()
+      .int()
+      .min(1)
+      .optional()
+      .describe(
+        "The generation to return to. Default: the previous code if code is deployed, and otherwise the last generation that succeeded.",
+      ),
+    ...expected,
+  })
   .meta({ id: "RollBackRequest" });

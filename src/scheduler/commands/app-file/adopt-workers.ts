@@ -21,8 +21,9 @@ import {
 import { textOf } from "../../shared/store/record.ts";
 import type { Store } from "../../shared/store/store.ts";
 import type { Fields } from "../import/draft.ts";
-import { type AppFile, reservedFields, runOf } from "./app-file.ts";
+import { type AppFile, runOf } from "./app-file.ts";
 import type { AppDraft } from "./detect-project.ts";
+import { reservedFields } from "./file-schema.ts";
 
 /** Describes the worker and its siblings APP.NAME. Throws a ControlError if their secrets conflict. */
 export async function describeWorkers(store: Store, record: WorkerRecord): Promise<AppDraft> {

@@ -10,16 +10,20 @@ import { UsageError } from "../../../base/operation-error.ts";
 import { nearest } from "../../../base/text/edit-distance.ts";
 import { check } from "../../shared/model/check.ts";
 import { ControlError, type InvalidField } from "../../shared/model/control-error.ts";
-import {
-  type RequestedSpec,
-  variableSchema,
-  workerSpecSchema,
-} from "../../shared/model/worker-spec.ts";
+import { type RequestedSpec, workerSpecSchema } from "../../shared/model/worker-spec.ts";
 import { type CreateRequest, createRequestSchema } from "../api/worker-requests.ts";
 import type { Fields } from "../import/draft.ts";
 import { syntaxErrorOf } from "../import/parse-data.ts";
 import { withExec } from "../import/procfile.ts";
 import { specOfRequest } from "../workers/spec-of-request.ts";
+import {
+  fileSchema,
+  reservedFields,
+  shortForms,
+  siteShape,
+  withoutNulls,
+  workerFields,
+} from "./file-schema.ts";
 import { preserveScalarText } from "./scalar-text.ts";
 import { defaultRestart, withWebDefaults } from "./supervision-defaults.ts";
 
@@ -34,41 +38,6 @@ export interface AppFile {
   /** Throws `error`, with the lines of the file if it is about invalid fields of the request. */
   explain(error: unknown): never;
 }
-
-/** The worker's schema checks these values. */
-const later = z.unknown().optional();
-const list = z.preprocess((it) => (typeof it === "string" ? [it] : it), later).optional();
-/** The fields of the main process's `site` that have their place at the top level. */
-const siteShape = {
-  domains: list,
-  redirects: list,
-  static: z.preprocess((it) => (typeof it === "string" ? { "/": it } : it), later).optional(),
-  fallback: later,
-  compress: later,
-  trustedProxies: list,
-  responseTimeoutMs: later,
-  streamRequests: later,
-};
-const fileSchema = z.strictObject({
-  app: later,
-  ...siteShape,
-  keep: later,
-  discard: later,
-  build: later,
-  release: later,
-  backup: later,
-  dump: later,
-  environment: z.looseObject({}).optional(),
-  exclude: z.array(z.string().min(1)).default([]),
-  secrets: z.array(variableSchema).default([]),
-  processes: z
-    .record(z.string(), z.preprocess(asProcess, z.looseObject({})))
-    .refine((all) => Object.keys(all).length > 0, "must list a process, such as `web: npm start`"),
-});
-
-/** These fields of a worker have their own place in the file, or come from elsewhere. */
-export const reservedFields =
-  /^(name|taskName|artifact|secrets|processes|partOf|keep|discard|(build|release|backup|dump)Command)$/;
 
 /** Other tools' names for a setting. */
 const synonyms = new Map(
@@ -135,7 +104,11 @@ function dataOf(document: Document, lines: LineCounter, file: string): unknown {
 }
 
 function requestOf(settings: z.output<typeof fileSchema>, main: string, name: string) {
-  const { domains, keep, discard, build, release, backup, dump, environment } = settings;
+  const { domains, environment } = settings;
+  const shared = Object.entries(workerFields).map(([key, field]) => [
+    field,
+    (settings as Fields)[key],
+  ]);
   const site = Object.entries(settings).filter(([key]) => key in siteShape);
   const { [main]: own = {}, ...others } = settings.processes;
   const reserved = Object.keys(own).filter((field) => reservedFields.test(field));
@@ -154,12 +127,7 @@ function requestOf(settings: z.output<typeof fileSchema>, main: string, name: st
     ...spellOut(isWeb && !isSite ? withWebDefaults(own) : own),
     name,
     site: isSite ? merged(Object.fromEntries(site), own.site) : undefined,
-    keep,
-    discard,
-    buildCommand: build,
-    releaseCommand: release,
-    backupCommand: backup,
-    dumpCommand: dump,
+    ...Object.fromEntries(shared),
     environment: merged(environment, own.environment),
     processes: Object.fromEntries(Object.entries(others).map(([key, it]) => [key, spellOut(it)])),
   }) as CreateRequest;
@@ -185,18 +153,9 @@ export function runOf(line: string) {
   return { shell: line && withExec(line) };
 }
 
-function asProcess(value: unknown): unknown {
-  return isRecord(value) ? withoutNulls(value) : { run: value ?? undefined };
-}
-
 /** Leaves a value of the wrong type as it is, so that the schema reports it. */
 function merged(defaults: Fields | undefined, value: unknown = {}): unknown {
   return isRecord(value) ? { ...defaults, ...value } : value;
-}
-
-/** A key whose items are all commented out has the value null, and counts as omitted. */
-function withoutNulls(fields: Fields): Fields {
-  return Object.fromEntries(Object.entries(fields).filter(([, it]) => (it ?? null) !== null));
 }
 
 /** `field` is a path in the file or in the request. The text names it as the file does. */
@@ -218,7 +177,8 @@ function describeMistake({ field, message }: InvalidField, document: Document, m
   const key = path.pop() ?? "";
   const known = keysAt(main ? workerSpecSchema : fileSchema, path);
   const synonym = known.find((it) => it === synonyms.get(key));
-  const suggestion = synonym ?? nearest(key, known.includes("run") ? [...known, "check"] : known);
+  const suggestion =
+    synonym ?? nearest(key, known.includes("run") ? [...known, ...Object.keys(shortForms)] : known);
   const isOfApp = path[0] === "processes" && keysAt(workerSpecSchema, []).includes(key);
   const advice = Object.hasOwn(fileSchema.shape, key)
     ? "; it belongs at the top level"

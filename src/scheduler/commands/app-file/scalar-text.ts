@@ -2,6 +2,9 @@
 
 import { type Document, isMap, isPair, visit } from "yaml";
 
+/** Every scalar below one of these keys is text. */
+export const textKeys = /^(environment|command|arguments|labels|artifact)$/;
+
 /**
  * Keeps plain scalars as strings in fields that expect strings, so that 1.10, 0755 and True reach
  * the program as written.
@@ -9,8 +12,7 @@ import { type Document, isMap, isPair, visit } from "yaml";
 export function preserveScalarText(document: Document): void {
   const isOfTexts = (node: unknown) =>
     isPair(node) &&
-    (/^(environment|command|arguments|labels|artifact)$/.test(String(node.key)) ||
-      (String(node.key) === "run" && !isMap(node.value)));
+    (textKeys.test(String(node.key)) || (String(node.key) === "run" && !isMap(node.value)));
   visit(document, {
     Scalar(_, node, above) {
       if (

@@ -2,11 +2,8 @@
 // because orders are numerous and each contains a whole specification.
 
 import { z } from "zod";
-import {
-  placementSchema,
-  resourcesSchema,
-  type WorkerSpec,
-} from "../../shared/model/worker-spec.ts";
+import { placementSchema, resourcesSchema } from "../../shared/model/scheduling.ts";
+import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
 
 const { cpu, memoryBytes } = resourcesSchema.shape;
 

@@ -5,7 +5,7 @@ import { createRequestSchema } from "../../commands/api/worker-requests.ts";
 import { specOfRequest } from "../../commands/workers/spec-of-request.ts";
 import { PlanWorld } from "../../planner/testing/plan-world.ts";
 import { check } from "../model/check.ts";
-import { updateSchema } from "../model/worker-spec.ts";
+import { updateSchema } from "../model/supervision.ts";
 import { createWorker, stopWorker } from "./worker-changes.ts";
 
 function parse(fields: object) {

@@ -38,22 +38,37 @@ export const artifactSchema = z.strictObject({
   sha256: z
     .string()
     .regex(/^[0-9a-fA-F]{64}$/, "must be a SHA-256 checksum of 64 hexadecimal digits")
-    .toLowerCase(),
-  /** The app whose deploy token uploaded the code. Such code is stored apart from all other code. */
-  app: nameSchema.optional(),
-  /** Where agents download the archive. Without it, they read the archive from the store. */
+    .toLowerCase()
+    .describe("The archive's checksum, as 64 hexadecimal digits."),
+  app: nameSchema
+    .optional()
+    .describe(
+      "The app whose deploy token uploaded the code, which is stored apart from other code. A deploy sets it.",
+    ),
   url: z
     .string()
     .max(4096)
     .refine(isPlainHttpUrl, "must be an http or https URL without a user name or password")
-    .optional(),
+    .optional()
+    .describe(
+      "An HTTP or HTTPS URL without credentials, from which agents download the archive. Without it, they read the store.",
+    ),
 });
 
 /** The part of a worker file that names local code. The command line replaces it with a checksum. */
 export const localArtifactSchema = z.object({
   artifact: z.strictObject({
-    path: z.string().min(1),
-    exclude: z.array(z.string().min(1).max(1024)).max(1000).default([]),
+    path: z
+      .string()
+      .min(1)
+      .describe(
+        "A local directory or archive, relative to the worker file. `portal worker apply` uploads it, so it takes the place of `sha256`.",
+      ),
+    exclude: z
+      .array(z.string().min(1).max(1024))
+      .max(1000)
+      .default([])
+      .describe("Patterns of files in the directory at `path` that are not uploaded."),
   }),
 });
 

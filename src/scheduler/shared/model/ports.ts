@@ -9,37 +9,47 @@ const portName = z
   .string()
   .regex(/^[a-z][a-z0-9-]{0,31}$/, "use up to 32 lowercase letters, digits and '-', such as http");
 
-/** Names of the ports that the agent assigns to each instance. */
 export const portsSchema = z.array(portName).min(1).max(16);
 
-/** The worker's stable address. Every agent listens on it and forwards to the ready instances. */
 export const exposeSchema = z.strictObject({
-  port: z.number().int().min(1).max(65_535),
-  /** The IP address to listen on. Without one, only clients on an agent's machine can connect. */
+  port: z.number().int().min(1).max(65_535).describe("The port on which every agent listens."),
   host: z
     .string()
     .refine((host) => z.ipv4().or(z.ipv6()).safeParse(host).success, {
       error: "must be an IP address, such as 0.0.0.0 for all interfaces",
     })
-    .optional(),
-  /** The instances' port that connections are forwarded to. The default is the first one. */
-  to: portName.optional(),
+    .optional()
+    .describe(
+      "The IP address to listen on. `0.0.0.0` also accepts clients on other machines. Default: `127.0.0.1`.",
+    ),
+  to: portName
+    .optional()
+    .describe("The name in `ports` to which connections are forwarded. Default: the first port."),
 });
 
 const publishTargets = ["grpc", "registry", "traefik"] as const;
 
-/** Lists the ready instances in the keys that other programs use for service discovery. */
 export const publishSchema = z.strictObject({
-  to: z.array(z.enum(publishTargets)).min(1).max(publishTargets.length),
-  /** The service's name. The default is the worker's name. */
+  to: z
+    .array(z.enum(publishTargets))
+    .min(1)
+    .max(publishTargets.length)
+    .describe(
+      "The formats to write, which are those of etcd's gRPC resolver, the service toolkit's registry and Traefik's etcd provider.",
+    ),
   name: z
     .string()
     .max(255)
     .regex(/^[\w.-]+(?:\/[\w.-]+)*$/, "use letters, digits, '.', '-', '_' and inner '/'")
-    .optional(),
-  /** The port to publish. The default is the first one. */
-  port: portName.optional(),
-  metadata: z.record(z.string().min(1).max(63), z.string().max(255)).optional(),
+    .optional()
+    .describe("The service name that clients look up. Default: the worker's name."),
+  port: portName
+    .optional()
+    .describe("The name in `ports` whose address is published. Default: the first port."),
+  metadata: z
+    .record(z.string().min(1).max(63), z.string().max(255))
+    .optional()
+    .describe("Values that accompany each instance's address in `grpc` and `registry`."),
 });
 
 export interface PortFields {

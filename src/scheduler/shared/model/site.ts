@@ -26,27 +26,61 @@ const proxySchema = z.string().refine((text) => rangeSchema.safeParse(text).succ
 });
 
 export const siteSchema = z.strictObject({
-  /** Each name gets a certificate, unless it starts with "http://". */
-  domains: z.array(domainSchema).max(100).optional(),
-  /** Whether a client keeps reaching the same instance. The default is true. */
-  sticky: z.boolean().optional(),
-  /** Further domains, which redirect to the first one. */
-  redirects: z.array(domainSchema).max(100).optional(),
-  /** Whether Caddy compresses text. The default is true for an app, and false for other workers. */
-  compress: z.boolean().optional(),
-  /** Maps URL paths to the directories in the code that Caddy serves under them. */
-  static: z.record(urlPathSchema, pathSchema).optional(),
-  /** The URL path of the static file that answers for missing pages. */
-  fallback: urlPathSchema.optional(),
-  /** The peers whose X-Forwarded-For and X-Forwarded-Proto headers are believed. */
-  trustedProxies: z.array(proxySchema).max(1000).optional(),
-  /** A request gets 504 if the app has not begun its response in this time. By default, it waits. */
-  responseTimeoutMs: z.number().int().min(1_000).max(86_400_000).optional(),
-  /**
-   * With true, the app gets a request's body as it arrives, and with false only once it is complete.
-   * By default, it gets a complete body unless the client is too slow.
-   */
-  streamRequests: z.boolean().optional(),
+  domains: z
+    .array(domainSchema)
+    .max(100)
+    .optional()
+    .describe(
+      "The lowercase names under which the site is served. Each gets a certificate, unless it is written as `http://NAME`.",
+    ),
+  sticky: z
+    .boolean()
+    .optional()
+    .describe(
+      "Whether a client keeps reaching the same instance. With `false`, each request goes to the least busy one. Default: `true`.",
+    ),
+  redirects: z
+    .array(domainSchema)
+    .max(100)
+    .optional()
+    .describe("Further names, which redirect to the first of `domains`."),
+  compress: z
+    .boolean()
+    .optional()
+    .describe(
+      "Whether text responses under the site's domains are compressed. Default: `true` for an app, and otherwise `false`.",
+    ),
+  static: z
+    .record(urlPathSchema, pathSchema)
+    .optional()
+    .describe("Maps URL paths to the directories of the code whose files are served under them."),
+  fallback: urlPathSchema
+    .optional()
+    .describe(
+      "The URL path of the static file that answers for missing pages, such as `/index.html` in a single-page app.",
+    ),
+  trustedProxies: z
+    .array(proxySchema)
+    .max(1000)
+    .optional()
+    .describe(
+      "The IP addresses or ranges whose `X-Forwarded-For` and `X-Forwarded-Proto` headers are trusted.",
+    ),
+  responseTimeoutMs: z
+    .number()
+    .int()
+    .min(1_000)
+    .max(86_400_000)
+    .optional()
+    .describe(
+      "A request gets 504 if the app neither reads it nor begins its response for this long. Default: no limit.",
+    ),
+  streamRequests: z
+    .boolean()
+    .optional()
+    .describe(
+      "With `true`, the app gets a request's body as it arrives, and with `false` only once it is complete. Default: only slow bodies are streamed.",
+    ),
 });
 
 /** The path of an ACME HTTP challenge. See front-door/shared-certificates.ts. */

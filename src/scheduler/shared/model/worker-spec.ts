@@ -2,281 +2,260 @@
 //
 // A new field must be optional and have no default, because planners of earlier releases ignore a
 // worker whose specification has an unknown field. See "Adding a worker field" in CONTRIBUTING.md.
+//
+// The descriptions appear in the manual, in editors and in the OpenAPI document. If other code
+// chooses a field's default, the description ends with a sentence that starts with "Default:".
 
 import { z } from "zod";
 import { artifactSchema } from "./artifact.ts";
+import { milliseconds, scalar, withoutDefault } from "./field-types.ts";
 import { assetsSchema, discardSchema, isFileName, keepSchema } from "./kept-data.ts";
 import { nameSchema } from "./names.ts";
-import { exposeSchema, isProbeUrl, portsSchema, probeVariables, publishSchema } from "./ports.ts";
+import { exposeSchema, portsSchema, probeVariables, publishSchema } from "./ports.ts";
+import { placementSchema, resourcesSchema, scheduleSchema } from "./scheduling.ts";
 import { hasRequestSettings, requestSettingsFeature, siteSchema } from "./site.ts";
-import { defaultUpdateOrder } from "./update-defaults.ts";
-
-/**
- * Returns a string schema that also accepts numbers and booleans, such as `3000` and `true`, and
- * converts them.
- */
-function scalar(maxLength: number) {
-  const text = z.string().max(maxLength);
-  const exact = z.number().refine((value) => Math.abs(value) <= Number.MAX_SAFE_INTEGER, {
-    error: "is too large to be exact as a number: put it in quotes",
-  });
-  return z.union([text, exact, z.boolean()]).transform(String).pipe(text);
-}
+import {
+  type checkSchema,
+  checksSchema,
+  logsSchema,
+  type probeSchema,
+  restartSchema,
+  stopSchema,
+  updateSchema,
+} from "./supervision.ts";
 
 const count = z.number().int().min(0).max(10_000);
-const milliseconds = z.number().int().min(0).max(86_400_000);
-const labels = z.record(z.string().min(1).max(63), scalar(255));
 export const variableSchema = z
   .string()
   .regex(/^[A-Za-z_][A-Za-z0-9_]*$/, "is not a valid environment variable name");
-const headerName = z.string().regex(/^[\w!#$%&'*+.^`|~-]{1,256}$/, "is not a valid header name");
-const headerValue = scalar(8192).refine((value) => /^[\t -~]*$/.test(value), {
-  error: "must be one line of printable ASCII",
-});
 const keyText = z.string().min(1).max(1024);
 
-/**
- * The program to run: a command with arguments, a shell command line, or a Node module that runs in
- * threads.
- */
 export const runSchema = z.union([
   z.strictObject({
-    command: z.array(scalar(131_072)).min(1).max(1024),
-    /**
-     * Runs a `node` command as several processes per instance, which share their ports. The
-     * variable `numberAs` holds each one's index.
-     */
+    command: z
+      .array(scalar(131_072))
+      .min(1)
+      .max(1024)
+      .describe("A program and its arguments. No shell interprets them."),
     cluster: z
       .strictObject({
-        processes: z.number().int().min(1).max(1024),
-        numberAs: variableSchema.default("NODE_APP_INSTANCE"),
+        processes: z
+          .number()
+          .int()
+          .min(1)
+          .max(1024)
+          .describe("The number of Node processes in each instance."),
+        numberAs: variableSchema
+          .default("NODE_APP_INSTANCE")
+          .describe("The variable in which each process finds its index."),
       })
-      .optional(),
-  }),
-  z.strictObject({ shell: z.string().min(1).max(131_072) }),
-  z.strictObject({
-    /** Path of the module, relative to the worker's directory. */
-    module: z.string().min(1).max(4096),
-    arguments: z.array(scalar(131_072)).max(1024).default([]),
-    threadCount: z.number().int().min(1).max(1024).default(1),
-  }),
-]);
-
-/**
- * How to check an instance's health. With `message`, the worker reports its own readiness through
- * `portal-kv/worker`.
- */
-export const probeSchema = z.union([
-  z.strictObject({ message: z.literal("ready") }),
-  z.strictObject({ command: z.array(scalar(131_072)).min(1).max(1024) }),
-  /** By default, a status from 200 to 399 passes. A path addresses the instance's own port. */
-  z.strictObject({
-    http: z
-      .string()
-      .trim()
-      .refine(
-        isProbeUrl,
-        `must be a URL, or a path such as /health; \${PORT} stands for the instance's port`,
+      .optional()
+      .describe(
+        "Runs a `node` command as several processes in each instance, which share their ports.",
       ),
-    /** Request headers. They replace the default ones of the same name, including Host. */
-    headers: z.record(headerName, headerValue).optional(),
-    /** The only status that passes. */
-    status: z.number().int().min(200).max(599).optional(),
   }),
-  /** Passes if a connection to "host:port" succeeds. */
-  z.strictObject({ tcp: z.string().min(1) }),
-  /** Calls grpc.health.v1 at "host:port". An empty `service` checks the whole server. */
-  z.strictObject({ grpc: z.string().min(1), service: z.string().default("") }),
+  z.strictObject({
+    shell: z.string().min(1).max(131_072).describe("A command line that a shell runs."),
+  }),
+  z.strictObject({
+    module: z
+      .string()
+      .min(1)
+      .max(4096)
+      .describe("A Node module that runs in threads. Its path is relative to `directory`."),
+    arguments: z
+      .array(scalar(131_072))
+      .max(1024)
+      .default([])
+      .describe("The command-line arguments of `module`."),
+    threadCount: z
+      .number()
+      .int()
+      .min(1)
+      .max(1024)
+      .default(1)
+      .describe("The number of threads that run `module` in each instance."),
+  }),
 ]);
-
-export const checkSchema = z.strictObject({
-  probe: probeSchema,
-  intervalMs: milliseconds.min(100).default(5_000),
-  timeoutMs: milliseconds.min(10).default(2_000),
-  /** Number of consecutive probe failures after which the check fails. */
-  failures: z.number().int().min(1).max(1000).default(3),
-});
-
-export const checksSchema = z.strictObject({
-  /**
-   * Startup check. The other checks wait until it passes. The run fails if that takes longer than
-   * `startTimeoutMs`.
-   */
-  start: checkSchema.optional(),
-  startTimeoutMs: milliseconds.default(60_000),
-  /** Readiness check. Without one, an instance is ready after it has run for one second. */
-  ready: checkSchema.optional(),
-  /** Liveness check. The instance is restarted when it fails. */
-  live: checkSchema.optional(),
-});
-
-export const restartSchema = z.strictObject({
-  policy: z.enum(["always", "on-failure", "never"]).optional(),
-  /** Maximum number of restarts within `windowMs`, or in total for a job. Beyond that, it has failed. */
-  attempts: z.number().int().min(0).max(1_000_000).default(10),
-  windowMs: milliseconds.default(600_000),
-  /** Delay before the first restart. It doubles after each restart, with 25% jitter. */
-  minDelayMs: milliseconds.default(500),
-  maxDelayMs: milliseconds.default(60_000),
-});
-
-export const stopSchema = z.strictObject({
-  signal: z
-    .enum(["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2"])
-    .default("SIGTERM"),
-  /** Grace period, after which all remaining processes are killed. */
-  timeoutMs: milliseconds.default(10_000),
-  /**
-   * Signals the whole process group at once. By default, a process is signalled after its parent
-   * has exited.
-   */
-  wholeGroup: z.boolean().optional(),
-  /** Longest wait for the traffic of `expose` and `publish` to end before the signal. Default 10 s. */
-  drainMs: milliseconds.optional(),
-  /** With `ipc` or `run.cluster`, the program receives this IPC message instead of the signal. */
-  message: z.string().min(1).max(256).optional(),
-});
-
-export const scheduleSchema = z.strictObject({
-  /** Cron expression with five fields, or six with seconds first. */
-  cron: z.string().min(1).max(256),
-  timeZone: z.string().max(64).default("UTC"),
-  /** Policy for a run that is due while the previous one is still running. */
-  overlap: z.enum(["skip", "allow", "replace"]).default("skip"),
-  /** The latest missed run is started late if it is overdue by no more than this. */
-  makeUpMs: milliseconds.default(3_600_000),
-});
-
-export const resourcesSchema = z.strictObject({
-  /** Cores reserved on the machine for placement. 0.5 is half a core. */
-  cpu: z.number().min(0).max(4096).default(0),
-  memoryBytes: z.number().int().min(0).default(0),
-  /**
-   * Limits are enforced with cgroup v2 if the Agent has permission. Otherwise `cpuMax` is ignored,
-   * and an instance that exceeds `memoryBytesMax` is restarted.
-   */
-  cpuMax: z.number().min(0.01).max(4096).optional(),
-  memoryBytesMax: z.number().int().min(1_048_576).optional(),
-});
-
-export const placementSchema = z.strictObject({
-  /** Restricts the worker to agents that have all of these labels. */
-  labels: labels.default({}),
-  strategy: z.enum(["spread", "pack"]).default("spread"),
-  /**
-   * Anti-affinity: never shares a machine with these workers. Listing the worker's own name allows
-   * one instance per machine.
-   */
-  apartFrom: z.array(nameSchema).max(100).default([]),
-});
-
-export const updateSchema = z.strictObject({
-  /** `start-first` runs the old and new instance at the same time, and needs capacity for both. */
-  order: z.enum(["stop-first", "start-first"]).default(defaultUpdateOrder({})),
-  maxParallel: z.number().int().min(1).max(1000).default(1),
-  /** How long a new instance must stay ready before the next one is replaced. */
-  healthyMs: milliseconds.default(5_000),
-  /** The deployment fails after this long without progress. */
-  deadlineMs: milliseconds.default(300_000),
-  /** Whether a failed deployment is rolled back to the last successful generation. */
-  rollBack: z.boolean().default(true),
-  /** How long after its success a deployment is still rolled back if its instances crash. */
-  rollBackWindowMs: milliseconds.optional(),
-});
-
-export const logsSchema = z.strictObject({
-  maxBytes: z
-    .number()
-    .int()
-    .min(4096)
-    .default(10 * 1024 * 1024),
-  /** Number of rotated files to keep in addition to the current one. */
-  files: z.number().int().min(0).max(100).default(5),
-  /**
-   * Writes standard error to separate files with the same limits. The order between the two streams
-   * is then lost.
-   */
-  stderrApart: z.boolean().optional(),
-  /**
-   * Prevents log lines from being copied to the store, both for failures and for reading after the
-   * machine is lost.
-   */
-  localOnly: z.boolean().optional(),
-});
 
 const plainSpecSchema = z.strictObject({
-  name: nameSchema,
-  /** A `service` runs indefinitely. A `job` runs until it exits with code 0. */
-  kind: z.enum(["service", "job"]).default("service"),
-  run: runSchema,
-  /** Number of instances. For a schedule, the number in each run. */
-  count: count.default(1),
-  schedule: scheduleSchema.optional(),
-  /** A job's instance is stopped and fails this long after its first start. At most 21 days. */
-  timeLimitMs: z.number().int().min(1).max(1_814_400_000).optional(),
-  environment: z.record(variableSchema, scalar(131_072)).default({}),
-  /**
-   * Maps variables to keys in the store, which are read when an instance starts. The values are
-   * never shown or logged.
-   */
-  secrets: z.record(variableSchema, keyText).default({}),
-  /**
-   * Maps variables to keys in the store. `portal-kv/worker` also notifies a running instance of
-   * changes.
-   */
-  configuration: z.record(variableSchema, keyText).default({}),
-  /** The worker's code. Agents unpack it, and `directory` is then relative to the release. */
-  artifact: artifactSchema.optional(),
-  directory: z.string().max(4096).optional(),
-  /** Directories and files in the code that outlive releases. They pin the worker to one machine. */
-  keep: keepSchema.optional(),
-  /** Patterns of written files that a deploy may leave behind. */
-  discard: discardSchema.optional(),
-  /** Directories of static files that stay available for a day after their release is replaced. */
-  assets: assetsSchema.optional(),
-  /** Shares the kept directories and the machine of this other worker. */
-  dataOf: nameSchema.optional(),
-  /** A shell line that each agent runs once in a new release, before anything else uses it. */
-  buildCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
-  buildTimeoutMs: milliseconds.min(1).optional(),
-  /** A shell line that runs once in the cluster with a service's new code, before that code starts. */
-  releaseCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
-  releaseTimeoutMs: milliseconds.min(1).optional(),
-  /** A shell line that dumps a database into the kept data before each backup of the server. */
-  backupCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
-  /** A shell line that prints a dump of the app's database, which streams into the backups. */
-  dumpCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
-  /** OS user name or id to run as. The Agent must run as root. */
-  user: scalar(64).optional(),
-  /** Runs the worker only on agents with --isolate-apps. A deploy token always sets it. */
-  isolated: z.boolean().optional(),
-  ports: portsSchema.optional(),
-  expose: exposeSchema.optional(),
-  site: siteSchema.optional(),
-  publish: publishSchema.optional(),
-  /** With `open`, reading standard input blocks. By default, it returns end of file. */
-  stdin: z.enum(["empty", "open"]).optional(),
-  /** Gives a Node program an IPC channel, so that it has `process.send`. */
-  ipc: z.boolean().optional(),
-  resources: resourcesSchema.prefault({}),
-  placement: placementSchema.prefault({}),
-  /**
-   * Workers with a higher priority are placed first, and preempt lower ones when capacity runs out.
-   */
-  priority: z.number().int().min(-1000).max(1000).default(0),
-  /** Workers that must be ready (services) or have succeeded (jobs) before this one starts. */
-  dependsOn: z.array(nameSchema).max(100).default([]),
-  checks: checksSchema.prefault({}),
-  restart: restartSchema.prefault({}),
-  stop: stopSchema.prefault({}),
-  update: updateSchema.prefault({}),
-  logs: logsSchema.prefault({}),
-  /**
-   * The Agent's behaviour when it has lost contact with the cluster for so long that the slot may
-   * be reassigned. `stop` guarantees at most one running copy. `run-on` prefers two copies to none.
-   * cut-off-policy.ts derives the default.
-   */
-  whenCutOff: z.enum(["stop", "run-on"]).optional(),
+  name: nameSchema.describe(
+    "Identifies the worker. It has up to 63 letters, digits, `.`, `_` and `-`, with a letter or digit at both ends.",
+  ),
+  kind: z
+    .enum(["service", "job"])
+    .default("service")
+    .describe("A `service` runs indefinitely. A `job` runs until it exits with 0."),
+  run: runSchema.describe(
+    "The program, as exactly one of `command`, `shell` and `module`. Only a static site omits it.",
+  ),
+  count: count
+    .default(1)
+    .describe("The number of instances. With a schedule, it is the number in each run."),
+  schedule: scheduleSchema
+    .optional()
+    .describe("Starts a run at fixed times. The worker's `kind` must be `job`."),
+  timeLimitMs: z
+    .number()
+    .int()
+    .min(1)
+    .max(1_814_400_000)
+    .optional()
+    .describe(
+      "A job's instance is stopped and fails this long after its first start. The maximum is 21 days.",
+    ),
+  environment: z
+    .record(variableSchema, scalar(131_072))
+    .default({})
+    .describe("Variables for the program. Numbers and booleans are converted to text."),
+  secrets: z
+    .record(variableSchema, keyText)
+    .default({})
+    .describe(
+      "Maps variables to keys in the store, which are read when an instance starts. The values are not displayed.",
+    ),
+  configuration: z
+    .record(variableSchema, keyText)
+    .default({})
+    .describe(
+      "Maps variables to keys in the store. A running program can watch them with `portal-kv/worker`.",
+    ),
+  artifact: artifactSchema
+    .optional()
+    .describe("The archive of code that agents unpack into a release."),
+  directory: z
+    .string()
+    .max(4096)
+    .optional()
+    .describe(
+      "The working directory. With deployed code, it is relative to the release. Each start follows a symbolic link again. Default: the release, or else the agent's working directory.",
+    ),
+  keep: keepSchema
+    .optional()
+    .describe(
+      "Directories and files that survive deploys, relative to the top of the code. They pin the worker to one machine.",
+    ),
+  discard: discardSchema
+    .optional()
+    .describe("Patterns of written files that a deploy may leave behind, such as `reports/*.csv`."),
+  assets: assetsSchema
+    .optional()
+    .describe(
+      "Directories whose previous files stay available for a day after a deploy, relative to the top of the code. Default: the common build directories for a site.",
+    ),
+  dataOf: nameSchema
+    .optional()
+    .describe("Another worker whose kept data and machine this one shares."),
+  buildCommand: scalar(131_072)
+    .pipe(z.string().min(1))
+    .optional()
+    .describe(
+      "A shell line that each agent runs once in new code, before anything else uses that code.",
+    ),
+  buildTimeoutMs: milliseconds
+    .min(1)
+    .optional()
+    .describe("The build fails if it takes longer than this. Default: `1800000`."),
+  releaseCommand: scalar(131_072)
+    .pipe(z.string().min(1))
+    .optional()
+    .describe(
+      "A shell line that runs once in the cluster before a service's new code starts, for example to migrate a database.",
+    ),
+  releaseTimeoutMs: milliseconds
+    .min(1)
+    .optional()
+    .describe("The release command fails if it takes longer than this. Default: `600000`."),
+  backupCommand: scalar(131_072)
+    .pipe(z.string().min(1))
+    .optional()
+    .describe(
+      "A shell line that dumps a database into the kept data before each backup of the server.",
+    ),
+  dumpCommand: scalar(131_072)
+    .pipe(z.string().min(1))
+    .optional()
+    .describe(
+      "A shell line that prints a dump of a database, which streams into the backups. Only an app's main worker can have one.",
+    ),
+  user: scalar(64)
+    .optional()
+    .describe(
+      "The name or id of the system user that runs the program. The agent must run as root, and its `--isolate-apps` and `--workers-as` override this field. Default: the agent's user.",
+    ),
+  isolated: z
+    .boolean()
+    .optional()
+    .describe(
+      "Runs the worker only on agents with `--isolate-apps`. A deploy token sets it. Default: `false`.",
+    ),
+  ports: portsSchema
+    .optional()
+    .describe(
+      "Names the free ports that each instance gets. With `[http, admin]`, they are in the variables `PORT_HTTP` and `PORT_ADMIN`, and the first is also in `PORT`. Default: `[http]` with `site`, `expose` or `publish`.",
+    ),
+  expose: exposeSchema
+    .optional()
+    .describe(
+      "A stable address. Every agent listens on it, and forwards connections to the ready instances.",
+    ),
+  site: siteSchema
+    .optional()
+    .describe(
+      "Forwards traffic as HTTP requests, and serves it under domains. With `expose`, `site: {}` gives the stable address a site's headers, sessions and updates.",
+    ),
+  publish: publishSchema
+    .optional()
+    .describe("Lists the ready instances in the keys where other programs discover services."),
+  stdin: z
+    .enum(["empty", "open"])
+    .optional()
+    .describe(
+      "With `open`, reading standard input blocks instead of returning end of file. Default: `empty`.",
+    ),
+  ipc: z
+    .boolean()
+    .optional()
+    .describe(
+      "Gives a Node program an IPC channel, so that it has `process.send`. Default: `false`.",
+    ),
+  resources: resourcesSchema
+    .prefault({})
+    .describe(
+      "The reservations and limits of each instance. Builds, release commands, dumps and `portal run` have no limit.",
+    ),
+  placement: placementSchema.prefault({}).describe("Decides which agents run the instances."),
+  priority: z
+    .number()
+    .int()
+    .min(-1000)
+    .max(1000)
+    .default(0)
+    .describe(
+      "A worker with a higher priority is placed first, and evicts lower ones if no agent has capacity.",
+    ),
+  dependsOn: z
+    .array(nameSchema)
+    .max(100)
+    .default([])
+    .describe(
+      "Services that must be ready, and jobs that must have succeeded, before this worker starts.",
+    ),
+  checks: checksSchema
+    .prefault({})
+    .describe("Health checks, which decide when an instance is ready and when it is restarted."),
+  restart: restartSchema
+    .prefault({})
+    .describe("Decides whether and when an agent restarts a process that has exited."),
+  stop: stopSchema.prefault({}).describe("Decides how an instance's processes are asked to exit."),
+  update: updateSchema.prefault({}).describe("Decides how instances are replaced after a change."),
+  logs: logsSchema.prefault({}).describe("Decides how each instance's output is kept."),
+  whenCutOff: z
+    .enum(["stop", "run-on"])
+    .optional()
+    .describe(
+      "What an instance does while its agent has no contact with the cluster. `stop` ends it before a replacement can start, and `run-on` keeps it running beside the replacement. Default: `stop`, but a `start-first` service with `site`, `expose` or `publish` keeps serving.",
+    ),
 });
 
 const plain = plainSpecSchema.shape;
@@ -286,15 +265,20 @@ const plain = plainSpecSchema.shape;
  * defaults. The rollback settings are missing, because those of the main worker apply to the app.
  */
 export const processSchema = z.strictObject({
-  run: runSchema,
-  /** The default is `job` with a schedule, and `service` without one. */
-  kind: plain.kind.unwrap().optional(),
-  /** If omitted, an existing process keeps its count and a new one gets 1. */
-  count: count.optional(),
+  run: plain.run,
+  kind: plain.kind
+    .unwrap()
+    .optional()
+    .describe(
+      "A `service` runs indefinitely. A `job` runs until it exits with 0. Default: `job` with a schedule, and otherwise `service`.",
+    ),
+  count: count
+    .optional()
+    .describe("The number of instances. Default: the current count, or 1 for a new process."),
   schedule: plain.schedule,
   timeLimitMs: plain.timeLimitMs,
-  environment: plain.environment.unwrap().optional(),
-  configuration: plain.configuration.unwrap().optional(),
+  environment: withoutDefault(plain.environment),
+  configuration: withoutDefault(plain.configuration),
   assets: plain.assets,
   ports: plain.ports,
   expose: plain.expose,
@@ -302,25 +286,25 @@ export const processSchema = z.strictObject({
   publish: plain.publish,
   stdin: plain.stdin,
   ipc: plain.ipc,
-  resources: resourcesSchema.optional(),
-  placement: placementSchema.optional(),
-  priority: plain.priority.unwrap().optional(),
-  dependsOn: plain.dependsOn.unwrap().optional(),
-  checks: checksSchema.optional(),
-  restart: restartSchema.optional(),
-  stop: stopSchema.optional(),
+  resources: withoutDefault(plain.resources),
+  placement: withoutDefault(plain.placement),
+  priority: withoutDefault(plain.priority),
+  dependsOn: withoutDefault(plain.dependsOn),
+  checks: withoutDefault(plain.checks),
+  restart: withoutDefault(plain.restart),
+  stop: withoutDefault(plain.stop),
   update: updateSchema
     .omit({ rollBack: true, rollBackWindowMs: true })
-    .extend({ order: updateSchema.shape.order.unwrap().optional() })
-    .optional(),
-  logs: logsSchema.optional(),
+    .extend({ order: withoutDefault(updateSchema.shape.order) })
+    .optional()
+    .meta({ ...plain.update.meta() }),
+  logs: withoutDefault(plain.logs),
   whenCutOff: plain.whenCutOff,
 });
 
 const maxProcesses = 32;
 
 export const workerSpecSchema = plainSpecSchema.extend({
-  /** Makes this worker the main worker of an app. Each entry runs as the worker APP.NAME. */
   processes: z
     .record(
       nameSchema.refine((name) => !name.includes("."), "must not contain a dot"),
@@ -329,13 +313,17 @@ export const workerSpecSchema = plainSpecSchema.extend({
     .refine((all) => Object.keys(all).length <= maxProcesses, {
       error: `must have at most ${maxProcesses} processes`,
     })
-    .optional(),
+    .optional()
+    .describe(
+      "Makes this worker the main worker of an app. Each of up to 32 entries runs as the worker `APP.NAME`, and neither name may contain a dot.",
+    ),
   /**
-   * The app from which the planner has derived this worker. It is in the specification so that
-   * agents see it, and so that programs of earlier releases refuse to change the worker. They would
-   * silently drop an unknown field of the record.
+   * This is in the specification so that agents see it, and so that programs of earlier releases
+   * refuse to change the worker. They would silently drop an unknown field of the record.
    */
-  partOf: nameSchema.optional(),
+  partOf: nameSchema
+    .optional()
+    .describe("The app to which this process belongs. Only the planner sets it."),
 });
 
 export type ProcessSettings = z.output<typeof processSchema>;

@@ -22,7 +22,7 @@ export function logRoute(server: TransferServer, { route, callers, now }: RouteC
         operationId: "readLogs",
         summary: "Read the output of a worker's instances as text",
         description:
-          "Returns the log of the instance in `slot`, or of all instances in time order with each line prefixed by its instance. With `app`, it includes all processes of the app. With `failures`, it includes a site's failed requests. With `requests`, it returns the site's request log instead, which `json` formats as one object per line. With `follow`, streams new lines until the client disconnects.",
+          "Returns the log of the instance in `slot`, or of all instances in time order with each line prefixed by its instance.",
         params: namedParams,
         querystring: logsQuerySchema,
         response: textReply("text/plain", "The log lines."),

@@ -86,10 +86,10 @@ export function clusterRoutes(server: TransferServer, { route, callers }: RouteC
 }
 
 const signalRequestSchema = z.strictObject({
-  /** A name such as "SIGHUP" or "hup". */
-  signal: z.string().max(16),
-  /** Selects one instance. The default is all of them. */
-  slot: slotSchema.optional(),
+  signal: z.string().max(16).describe("A name such as `SIGHUP` or `hup`."),
+  slot: slotSchema
+    .optional()
+    .describe("Selects one instance, such as `0`. Default: all instances."),
 });
 
 const signalReplySchema = z.object({ signal: signalSchema, instances: z.array(deliverySchema) });

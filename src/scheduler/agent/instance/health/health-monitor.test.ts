@@ -1,7 +1,7 @@
 // Tests the timing of health checks, with scripted probe results.
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../../../io/testing/manual-clock.ts";
-import { checksSchema } from "../../../shared/model/worker-spec.ts";
+import { checksSchema } from "../../../shared/model/supervision.ts";
 import { HealthMonitor, type HealthMonitorOptions } from "./health-monitor.ts";
 import type { ActiveProbe } from "./probes.ts";
 
