@@ -18,7 +18,15 @@ import { fillTables } from "./benchmark-tables.mjs";
  * module may also export `subpages`, which returns the blocks of each page in the directory NAME, and
  * `problems`, which returns a message for each missing description.
  */
-const pages = ["flags", "commands", "metrics", "errors"];
+const pages = [
+  "flags",
+  "commands",
+  "metrics",
+  "errors",
+  "portal-yaml",
+  "worker-fields",
+  "rest-routes",
+];
 const notice = "<!-- Generated from the code by `npm run docs`. Do not edit. -->";
 
 const { check } = parseArgs({ options: { check: { type: "boolean" } } }).values;
@@ -26,6 +34,8 @@ const results = readResults(publishedFile);
 for (const [page, tables] of Object.entries(layouts))
   update(page, fillTables(readFileSync(join(root, page), "utf8"), tables, results));
 ensureBuilt();
+const { appFileSchema } = await import("./app-file-schema.mjs");
+update("portal.schema.json", `${JSON.stringify(appFileSchema(), null, 2)}\n`);
 for (const name of pages) {
   // The modules import from dist/, so they can only be loaded after the build.
   const { blocks, subpages, problems } = await import(`./${name}-page.mjs`);

@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { parseAppFile } from "./app-file.ts";
 import { detectProject } from "./detect-project.ts";
+import { schemaErrors } from "./testing/schema-errors.ts";
 
 const root = mkdtempSync(join(tmpdir(), "portal-detect-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -18,7 +19,10 @@ function detect(files: Record<string, string | Buffer>) {
   const { settings, notes, missingStep } = detectProject(folder, ["shop.test"]);
   const file = { ...settings, domains: "shop.test", build: settings.build || undefined };
   if (missingStep) expect(settings.processes ?? settings.static).toBeUndefined();
-  else parseAppFile(JSON.stringify(file), "file", "a");
+  else {
+    parseAppFile(JSON.stringify(file), "file", "a");
+    expect(schemaErrors(JSON.stringify(file))).toBe("");
+  }
   return { ...settings, missingStep, notes: notes.join("\n") } as Record<string, unknown>;
 }
 

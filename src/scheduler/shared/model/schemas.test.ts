@@ -3,7 +3,6 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { z } from "zod";
 import { keys, plannerElection, prefixes } from "./keys.ts";
 import { jsonSchemaOf, recordSchemas } from "./schemas.ts";
 import { workerSpecSchema } from "./worker-spec.ts";
@@ -25,21 +24,6 @@ test("the page about keys has a row for each kind of record", () => {
   expect(page).toContain(`| \`${plannerElection}/`);
   expect(page).toContain(`| \`${prefixes.logChunks}`);
   expect(page).toContain(`| \`${prefixes.artifactChunks}`);
-});
-
-test("the page about the worker file names every field", () => {
-  const text = readFileSync(
-    new URL("../../../../docs/reference/worker-file.md", import.meta.url),
-    "utf8",
-  );
-  const { properties = {} } = z.toJSONSchema(workerSpecSchema, { io: "input" });
-  const fields = Object.entries(properties).flatMap(([name, schema]) => {
-    const { anyOf, ...own } = schema as z.core.JSONSchema.JSONSchema;
-    const inner = (anyOf ?? [own]).flatMap((form) => Object.keys(form.properties ?? {}));
-    return inner.length > 0 ? inner.map((field) => `${name}.${field}`) : [name];
-  });
-  expect(fields).toContain("run.threadCount");
-  expect(fields.filter((field) => !text.includes(`\`${field}\``))).toEqual([]);
 });
 
 // Planners of earlier releases ignore a worker whose record has an unknown field. A new default
