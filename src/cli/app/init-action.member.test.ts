@@ -1,6 +1,7 @@
-import { readFileSync, rmSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { schemaErrors } from "../../scheduler/commands/app-file/testing/schema-errors.ts";
 import { processSpecs } from "../../scheduler/shared/model/processes.ts";
 import { changedSettings } from "../../scheduler/shared/model/spec-edits.ts";
 import { useAppWorld, web } from "./testing/app-world.ts";
@@ -20,6 +21,24 @@ test("takes the token's app, and never overwrites a file", async () => {
   write("portal.yaml", "mine");
   expect(await fail("init", token)).toContain("already exists");
   expect(readFileSync(join(directory, "portal.yaml"), "utf8")).toBe("mine");
+});
+
+test("points editors to the schema only if the project has it", async () => {
+  const { token, write, directory } = await project("edited");
+  write("package.json", '{ "scripts": { "start": "node a.js" } }');
+  const init = async (file: string) => {
+    await succeed(`init --file ${file}`, token);
+    return readFileSync(join(directory, file), "utf8");
+  };
+  expect(await init("first.yaml")).not.toContain("$schema");
+  const path = "./node_modules/portal-kv/portal.schema.json";
+  mkdirSync(join(directory, path, ".."), { recursive: true });
+  write(path, "{}");
+  expect(await init("src/portal.yaml")).not.toContain("$schema");
+  const text = await init("portal.yaml");
+  expect(text.split("\n")[0]).toBe(`# yaml-language-server: $schema=${path}`);
+  expect(schemaErrors(text)).toBe("");
+  await succeed("deploy", token);
 });
 
 test("names a missing step instead of writing an empty command", async () => {
@@ -53,6 +72,7 @@ test("turns a site and its siblings into an app that loses nothing", async () =>
   const [before, job] = [await specOf("old"), await specOf("old.job")];
   expect(await succeed("init", token)).toContain("old.db stays a separate worker");
   expect(readFileSync(join(directory, "portal.yaml"), "utf8")).not.toContain("hunter2");
+  expect(schemaErrors(readFileSync(join(directory, "portal.yaml"), "utf8"))).toBe("");
   await succeed("deploy", token);
   const { spec, exclude } = await recordOf("old");
   expect(await secretsOf("old")).toEqual({

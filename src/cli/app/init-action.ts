@@ -61,6 +61,7 @@ export async function init(
   });
   const { settings, notes, missingStep } = adopted ?? detect(directory, domains);
   const text =
+    schemaComment(directory) +
     render({ app, ...settings, ...(domains.length > 0 && { domains }) }) +
     (missingStep ? `\n# ${missingStep}\n# processes:\n#   web: COMMAND\n` : "");
   await writeFile(file, text, { flag: "wx" }).catch((error: unknown) => {
@@ -90,6 +91,12 @@ function detect(directory: string, domains: readonly string[]): AppDraft {
     const isOfFile = error instanceof ImportError || error instanceof EncodingError;
     throw isOfFile ? new UsageError(error.message) : error;
   }
+}
+
+/** Points editors to the JSON Schema, but only at a path that every checkout of the project has. */
+function schemaComment(directory: string): string {
+  const path = "./node_modules/portal-kv/portal.schema.json";
+  return existsSync(resolve(directory, path)) ? `# yaml-language-server: $schema=${path}\n\n` : "";
 }
 
 function render(settings: Fields): string {
