@@ -101,6 +101,7 @@ test("the package has no development files, and contains every file that it impo
     "docs",
     "examples",
     "package.json",
+    "portal.schema.json",
     "proto",
   ]);
   const useless = /\.map$|\.test\.|\btesting\b(?!\.md)|\/\.|\/(test|fake)-/;
