@@ -31,6 +31,8 @@ export interface Installation {
   isBundled(): boolean;
   /** Returns the path of the `portal` command. */
   commandPath(): string;
+  /** Returns the path of the manual's index, or undefined if the manual is not installed. */
+  manualPath(): string | undefined;
   read(path: string): Buffer;
   /** Returns the names in a directory, or an empty list if it does not exist. */
   list(folder: string): readonly string[];
@@ -51,6 +53,10 @@ export interface Installation {
 export const installation: Installation = {
   isBundled,
   commandPath: () => pathOf("bin/portal"),
+  manualPath() {
+    const path = pathOf("docs/README.md");
+    return existsSync(path) ? path : undefined;
+  },
   read: (path) => readFileSync(pathOf(path)),
   list: (folder) => (existsSync(pathOf(folder)) ? readdirSync(pathOf(folder)) : []),
   commandOf: (program, nodeFlags = []) => [

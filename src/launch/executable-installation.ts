@@ -23,6 +23,7 @@ export const ownProgramFlag = "--own-program";
 export const installation: Installation = {
   isBundled: () => false,
   commandPath: () => process.execPath,
+  manualPath: () => undefined,
   read,
   list(folder) {
     const paths: string[] = JSON.parse(String(read("assets.json")));
