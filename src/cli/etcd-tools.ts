@@ -16,13 +16,13 @@ export type Translation =
  * The flags that tune etcd's Go client and its wait for a bbolt file's lock. Portal's client has its
  * own keepalive and limits.
  */
-const ignoredFlags = {
+export const ignoredFlags = {
   etcdctl: ["--keepalive-time", "--keepalive-timeout", "--max-request-bytes", "--max-recv-bytes"],
   etcdutl: ["--timeout"],
 };
 
 /** The commands of etcdutl that work on etcd's bbolt file, with the alternative to each. */
-const unsupported: ReadonlyMap<string, string> = new Map([
+export const unsupportedCommands: ReadonlyMap<string, string> = new Map([
   ["defrag", "Portal reclaims space as it runs; `etcdctl defrag` makes a member do so at once"],
   ["hashkv", "use `etcdctl endpoint hashkv` on a member, or `etcdutl snapshot status` on a file"],
   ["migrate", "a member converts its data directory when it starts"],
@@ -46,7 +46,7 @@ export function translateEtcdTool(
   }
   if (["", "help", "--help", "-h"].includes(command)) return { argv: ["snapshot", "--help"], env };
   // Passing `defrag` on would act on a running member instead of a directory.
-  const hint = unsupported.get(command);
+  const hint = unsupportedCommands.get(command);
   throw new OperationError(
     hint ? `Portal's etcdutl does not support ${command}` : `unknown command '${command}'`,
     hint ?? "Portal's etcdutl has the commands `snapshot` and `version`",

@@ -53,7 +53,12 @@ export async function mainCommand(cli: Cli): Promise<Command> {
     }
   }
   // This command joins the last group.
-  program.helpCommand("help [command]", "Show help for a command");
+  program.addHelpCommand(
+    new Command("help")
+      .description("Show help for a command")
+      .argument("[command]", "top-level command to explain (default: list all commands)")
+      .helpOption(false),
+  );
   addGlobalFlags(program, { hidden: false });
   return program.addHelpText("after", () => footer(cli));
 }
@@ -62,7 +67,7 @@ function footer(cli: Cli): string {
   const { bold, dim } = cli.colors(cli.io.stdout);
   return [
     "",
-    "Each global option has variables, e.g. PORTAL_ENDPOINTS and ETCDCTL_ENDPOINTS.",
+    "The environment can also set these, e.g. PORTAL_ENDPOINTS or ETCDCTL_ENDPOINTS.",
     "",
     bold("Examples:"),
     `  $ portal server                ${dim("# start one member on 127.0.0.1:2379")}`,

@@ -33,6 +33,13 @@ export function blocks() {
   ];
 }
 
+export function problems() {
+  return Object.values(flagGroups)
+    .flatMap((group) => Object.values(group.flags))
+    .filter(({ help }) => !help?.trim())
+    .map(({ name }) => `The server flag --${name} has no description. Add one.`);
+}
+
 function flagRow({ name, defaultText, help }) {
   const shownDefault =
     name === "data-dir"

@@ -11,7 +11,7 @@ export async function manPage() {
     `.TH PORTAL 1 "" "Portal ${portalVersion}" "User Commands"`,
     ".nh\n.ad l",
     ".SH NAME",
-    "portal \\- a key-value store for coordination that speaks the etcd v3 API",
+    "portal \\- a replicated key-value store with the etcd v3 API that also runs apps",
     ".SH SYNOPSIS",
     `.B portal\n${text(program.usage())}\n.br\n.B etcd\n[server flags]`,
     ".SH DESCRIPTION",
@@ -32,6 +32,7 @@ export async function manPage() {
     item("ETCD_*", "Every server flag: ETCD_DATA_DIR for --data-dir."),
     ".SH FILES",
     item("./portal-data", "The default data directory of `portal server`."),
+    item("~/.config/portal/token", "The deploy token that `portal login` saves."),
     item(
       "~/.cache/portal",
       "The compile cache, which speeds up startup. It can be deleted at any time.",
@@ -46,9 +47,15 @@ function sectionsOf(command, parent) {
   return [
     `.SS ${text(`${path} ${command.usage()}`)}`,
     text(description.startsWith(summary) ? description : `${summary}\n\n${description}`),
+    ...argumentsOf(command),
     ...optionsOf(command),
     ...command.commands.flatMap((child) => sectionsOf(child, path)),
   ];
+}
+
+function argumentsOf(command) {
+  const shown = command.createHelp().visibleArguments(command);
+  return shown.map((argument) => item(argument.name(), argument.description));
 }
 
 function optionsOf(command) {

@@ -6,7 +6,7 @@ import { UsageError } from "../../base/operation-error.ts";
 import { bashScript } from "../completion/completion-bash.ts";
 import { describeTree } from "../completion/completion-tree.ts";
 import { zshScript } from "../completion/completion-zsh.ts";
-import { type Cli, singleArgument } from "../context/command-run.ts";
+import { type Cli, describeArguments, singleArgument } from "../context/command-run.ts";
 
 const shells = ["bash", "zsh"];
 
@@ -42,5 +42,5 @@ export function completionCommand(cli: Cli, program: Command): Command {
         throw new UsageError(`no completion for "${shell}"`, hint);
       }
     });
-  return command.configureHelp({ ...command.configureHelp(), visibleArguments: () => [] });
+  return describeArguments(command, { "bash|zsh": "the shell that will load the script" });
 }

@@ -5,6 +5,8 @@ import { UsageError } from "../../base/operation-error.ts";
 import { type Cli, clientCommand, commandGroup } from "../context/command-run.ts";
 import { integerOption, parseDurationMs } from "../text/parse-number.ts";
 
+const serviceHelp = "name of a service, as in `portal services list`";
+
 export function servicesCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "services",
@@ -13,6 +15,7 @@ export function servicesCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "list [service]",
+    arguments: { service: "list the instances of this service" },
     summary: "List the services and their endpoints, or one service's instances",
     examples: ["portal services list", "portal services list greeter"],
     aliases: ["ls"],
@@ -20,6 +23,11 @@ export function servicesCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "call <service> <endpoint> [json...]",
+    arguments: {
+      service: serviceHelp,
+      endpoint: "name of one of the service's endpoints",
+      json: "the request, quoted as one argument",
+    },
     summary: "Call an endpoint and print its reply",
     details:
       "For an endpoint that takes a stream, each JSON argument is one message. A streamed reply is printed as one line per message.",
@@ -33,6 +41,7 @@ export function servicesCommand(cli: Cli, program: Command): Command {
     .option("--header <name=value...>", "headers to send with the call");
   clientCommand(cli, group, {
     usage: "watch [service]",
+    arguments: { service: "watch only this service" },
     summary: "Print instances as they register and deregister",
     examples: ["portal services watch"],
     load: async () => (await import("../services/service-actions.ts")).watch,
@@ -59,6 +68,7 @@ function debugCommands(cli: Cli, group: Command): void {
   const header = ["--header <name=value...>", "headers to send with the call"] as const;
   clientCommand(cli, group, {
     usage: "stats <service>",
+    arguments: { service: serviceHelp },
     summary: "Show each instance's memory usage, calls and errors",
     details,
     examples: ["portal services stats greeter"],
@@ -66,6 +76,7 @@ function debugCommands(cli: Cli, group: Command): void {
   }).option(...header);
   clientCommand(cli, group, {
     usage: "logs <service>",
+    arguments: { service: serviceHelp },
     summary: "Print the last log lines of each instance",
     details,
     examples: [
@@ -84,6 +95,7 @@ function debugCommands(cli: Cli, group: Command): void {
     .option(...header);
   clientCommand(cli, group, {
     usage: "trace <service>",
+    arguments: { service: serviceHelp },
     summary: "Show each instance's recent calls with their duration and status",
     details,
     examples: ["portal services trace greeter", "portal services trace greeter --calls 1000"],

@@ -1,7 +1,7 @@
 // The infrastructure shared by all commands: I/O, global options, client creation, printing and
 // command declaration.
 
-import type { Command } from "commander";
+import { Argument, type Command } from "commander";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { escapeControls } from "../../base/text/escape-controls.ts";
 import type { Client, ClientDependencies, ClientOptions } from "../../client/client.ts";
@@ -231,6 +231,8 @@ export interface CommandSpec {
    * arguments itself.
    */
   readonly usage: string;
+  /** A description of each argument in `usage`, keyed by its name without brackets and dots. */
+  readonly arguments?: Readonly<Record<string, string>>;
   readonly summary: string;
   /** Complete command lines to show under "Examples:". */
   readonly examples: readonly string[];
@@ -264,7 +266,7 @@ export function clientCommand<Options>(
     .addHelpText("after", helpFooter(cli, spec.examples));
   if (spec.aliases) command.aliases(spec.aliases);
   addGlobalFlags(command, { hidden: true });
-  command.configureHelp({ ...command.configureHelp(), visibleArguments: () => [] });
+  describeArguments(command, spec.arguments);
   command.action(async (args: string[], options: Options) => {
     const run = await CommandRun.of(cli, command);
     const action = "action" in spec ? spec.action : await spec.load();
@@ -273,11 +275,21 @@ export function clientCommand<Options>(
   return command;
 }
 
+/** Makes the help list these arguments instead of the variadic one that commander parses. */
+export function describeArguments(
+  command: Command,
+  descriptions: CommandSpec["arguments"] = {},
+): Command {
+  const visibleArguments = () =>
+    Object.entries(descriptions).map(([name, text]) => new Argument(name, text));
+  return command.configureHelp({ ...command.configureHelp(), visibleArguments });
+}
+
 /** Adds a command that only groups subcommands, such as `lease`. */
 export function commandGroup(
   cli: Cli,
   parent: Command,
-  spec: Omit<CommandSpec, "usage"> & { readonly name: string },
+  spec: Omit<CommandSpec, "usage" | "arguments"> & { readonly name: string },
 ): Command {
   const group = parent
     .command(spec.name)

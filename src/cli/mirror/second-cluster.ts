@@ -14,11 +14,11 @@ export function addAccessFlags(command: Command, prefix: string, what: string): 
     .option(`--${prefix}-user <name[:password]>`, `user to authenticate as at the ${what}`)
     .option(
       `--${prefix}-password <password>`,
-      `that user's password; prefer the environment variable ${variableOf(prefix)}`,
+      `password for --${prefix}-user; prefer the environment variable ${variableOf(prefix)}`,
     )
     .option(`--${prefix}-cacert <file>`, `CA certificates for verifying the ${what}`)
     .option(`--${prefix}-cert <file>`, `client certificate for the ${what}`)
-    .option(`--${prefix}-key <file>`, "private key of that client certificate");
+    .option(`--${prefix}-key <file>`, `private key for --${prefix}-cert`);
 }
 
 /**

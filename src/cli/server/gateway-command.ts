@@ -21,7 +21,7 @@ import type { ServerExit, ServerIo } from "./server-command.ts";
 const maxConnections = 100_000;
 const fallbackRetryDelayMs = 5 * 60_000;
 
-export const gatewayFlags = {
+const gatewayFlags = {
   ...commonProxyFlags,
   trustedCaFile: text(
     "trusted-ca-file",
@@ -38,12 +38,18 @@ export const gatewayFlags = {
   ),
 };
 
+export const gatewayHelp = {
+  paragraphs: ["Forwards TCP connections to the members of a cluster."],
+  usages: ["portal gateway start [flags]"],
+  flags: gatewayFlags,
+  examples: ["portal gateway start --endpoints 10.0.0.1:2379,10.0.0.2:2379"],
+};
+
 export function runGateway(argv: readonly string[], io: ServerIo): Promise<ServerExit> {
   return runProxyCommand(
     {
       name: "gateway",
-      summary: "Forwards TCP connections to the members of a cluster.",
-      flags: gatewayFlags,
+      ...gatewayHelp,
       isDebugging: () => false,
       async start(values, log) {
         const listen = parseListenAddress(values.listenAddr, "listen-addr");

@@ -18,12 +18,21 @@ import type { ServerExit, ServerIo } from "./server-command.ts";
 
 type Flags = SettingsOf<typeof grpcProxyFlags>;
 
+export const grpcProxyHelp = {
+  paragraphs: ["Proxies the etcd API of a cluster, coalescing watches and caching reads."],
+  usages: ["portal grpc-proxy start [flags]"],
+  flags: grpcProxyFlags,
+  examples: [
+    "portal grpc-proxy start --endpoints 10.0.0.1:2379,10.0.0.2:2379",
+    "portal grpc-proxy start --listen-addr 127.0.0.1:23791 --namespace staging/",
+  ],
+};
+
 export function runGrpcProxy(argv: readonly string[], io: ServerIo): Promise<ServerExit> {
   return runProxyCommand(
     {
       name: "grpc-proxy",
-      summary: "Proxies the etcd API of a cluster, coalescing watches and caching reads.",
-      flags: grpcProxyFlags,
+      ...grpcProxyHelp,
       isDebugging: ({ debug }) => debug,
       async start(flags, log) {
         check(flags);

@@ -114,12 +114,12 @@ export const grpcProxyFlags = {
   minVersion: choice(
     "tls-min-version",
     [...tlsVersions],
-    "Minimum TLS version between clients and the proxy.",
+    "Minimum TLS version between clients and the proxy: TLS1.2 or TLS1.3.",
   ),
   maxVersion: choice(
     "tls-max-version",
     ["", ...tlsVersions],
-    "Maximum TLS version between clients and the proxy.",
+    "Maximum TLS version between clients and the proxy: TLS1.2 or TLS1.3.",
   ),
   enablePprof: boolean(
     "enable-pprof",

@@ -9,7 +9,9 @@ import { lookUpSrv, type SrvRecord } from "../../io/dns/srv-lookup.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { FlagTable, SettingsOf } from "../../store/config/flags/flag.ts";
-import { type commonProxyFlags, describeFlags, parseProxyFlags } from "./proxy-flags.ts";
+import { spellCommands } from "../context/tool-name.ts";
+import { formatServingHelp, type ServingHelp } from "../help/serving-help.ts";
+import { type commonProxyFlags, parseProxyFlags } from "./proxy-flags.ts";
 import type { ServerExit, ServerIo } from "./server-command.ts";
 import { openServerLog } from "./server-log.ts";
 
@@ -17,9 +19,8 @@ export interface RunningProxy {
   close(): Promise<void>;
 }
 
-export interface ProxyCommand<Table extends FlagTable> {
+export interface ProxyCommand<Table extends FlagTable> extends ServingHelp {
   readonly name: string;
-  readonly summary: string;
   readonly flags: Table;
   readonly isDebugging: (values: SettingsOf<Table>) => boolean;
   /** Starts the proxy. Rejects if it cannot start. */
@@ -43,7 +44,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
   try {
     const values = parseProxyFlags(command.flags, argv);
     if (values === "help") {
-      io.stdout.write(helpOf(command));
+      io.stdout.write(spellCommands(formatServingHelp(command), io.tool));
       return { exitCode: 0 };
     }
     const level = command.isDebugging(values) ? "debug" : "info";
@@ -102,10 +103,6 @@ export async function discover(
   throw new ConfigError(`the SRV records of ${domain} list no TLS endpoint`, {
     hint: "Pass --insecure-discovery to accept endpoints without TLS, or use --endpoints.",
   });
-}
-
-function helpOf<Table extends FlagTable>({ name, summary, flags }: ProxyCommand<Table>): string {
-  return `${summary}\n\nUsage:\n  ${name} start [flags]\n\nFlags:\n${describeFlags(flags)}\n`;
 }
 
 function isSystemError(error: unknown): error is NodeJS.ErrnoException {

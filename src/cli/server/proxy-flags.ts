@@ -67,16 +67,6 @@ export function parseProxyFlags<const Table extends FlagTable>(
   });
 }
 
-/** Formats the flags for the help output. */
-export function describeFlags(table: FlagTable): string {
-  const lines = Object.values(table).map(({ name, kind, defaultText, help }) => {
-    const value = kind === "boolean" ? "" : ` ${kind}`;
-    const shown = defaultText === "" || defaultText === "false" ? "" : ` (default ${defaultText})`;
-    return `      --${name}${value}\n            ${help}${shown}`;
-  });
-  return lines.join("\n");
-}
-
 function checkValue({ name, parse }: Flag, value: string): void {
   try {
     parse(value);

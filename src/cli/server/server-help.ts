@@ -6,6 +6,20 @@ import { flagGroups } from "../../store/config/flags/flag-table.ts";
 import { isIgnoredFlag } from "../../store/config/flags/ignored-flags.ts";
 import { defaultDataDirs } from "../../store/config/flags/server-flags.ts";
 import type { Program } from "../../store/config/server-config.ts";
+import { type ServingHelp, wrap } from "../help/serving-help.ts";
+
+export const serverHelp: Omit<ServingHelp, "flags"> = {
+  paragraphs: ["Starts one member: a durable key-value store that speaks the etcd v3 API."],
+  usages: ["portal server [flags]"],
+  examples: [
+    "portal server",
+    "portal server --data-dir ./data --listen-client-urls http://127.0.0.1:4000",
+    "portal server --auto-tls --listen-client-urls https://127.0.0.1:2379",
+    "portal server --name m1 --initial-cluster m1=http://10.0.0.1:2380,... \\\n" +
+      "      --listen-peer-urls http://10.0.0.1:2380 \\\n" +
+      "      --initial-advertise-peer-urls http://10.0.0.1:2380",
+  ],
+};
 
 /** Returns the output of `etcd --version`. bin/etcd prints the same text without starting Node. */
 export function versionText(): string {
@@ -19,7 +33,7 @@ export function versionText(): string {
 }
 
 export function usageText(program: Program): string {
-  if (program === "portal") return "Usage: portal server [flags]\n";
+  if (program === "portal") return `Usage: ${serverHelp.usages[0]}\n`;
   return [
     "Usage:",
     "",
@@ -36,17 +50,11 @@ export function helpText(program: Program): string {
   const head =
     program === "portal"
       ? [
-          "Starts one member: a durable key-value store that speaks the etcd v3 API.",
+          ...serverHelp.paragraphs,
           "",
-          "Usage: portal server [flags]",
-          "",
+          usageText(program),
           "Examples:",
-          "  $ portal server",
-          "  $ portal server --data-dir ./data --listen-client-urls http://127.0.0.1:4000",
-          "  $ portal server --auto-tls --listen-client-urls https://127.0.0.1:2379",
-          "  $ portal server --name m1 --initial-cluster m1=http://10.0.0.1:2380,... \\",
-          "      --listen-peer-urls http://10.0.0.1:2380 \\",
-          "      --initial-advertise-peer-urls http://10.0.0.1:2380",
+          ...serverHelp.examples.map((example) => `  $ ${example}`),
         ]
       : [usageText(program).trimEnd()];
   return [
@@ -74,21 +82,5 @@ function flagLines(program: Program, flag: Flag): string[] {
   const mark = isIgnoredFlag(flag) ? " *" : "";
   const defaultText =
     flag.name === "data-dir" ? defaultDataDirs[program]("${name}") : flag.defaultText;
-  return [`  --${flag.name} '${defaultText}'${mark}`, ...helpLines(flag.help)];
-}
-
-const helpColumns = 76;
-
-/** Wraps and indents a help text to fit an 80-column terminal. */
-function helpLines(text: string): string[] {
-  const lines: string[] = [];
-  let line = "";
-  for (const word of text.split(" ")) {
-    if (line !== "" && line.length + 1 + word.length > helpColumns) {
-      lines.push(line);
-      line = "";
-    }
-    line += line === "" ? word : ` ${word}`;
-  }
-  return [...lines, line].map((one) => `    ${one}`);
+  return [`  --${flag.name} '${defaultText}'${mark}`, ...wrap(flag.help, "    ")];
 }

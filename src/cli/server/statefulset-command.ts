@@ -13,13 +13,15 @@ import { startPod } from "../../operations/statefulset/start-pod.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { duration, type SettingsOf, text } from "../../store/config/flags/flag.ts";
 import type { ServerConfig } from "../../store/config/server-config.ts";
-import { describeFlags, parseProxyFlags } from "./proxy-flags.ts";
+import { spellCommands } from "../context/tool-name.ts";
+import { formatServingHelp, type ServingHelp } from "../help/serving-help.ts";
+import { parseProxyFlags } from "./proxy-flags.ts";
 import { runServer, type ServerExit, type ServerIo, type StartServer } from "./server-command.ts";
 
 const intervalMs = 2000;
 const apiTimeoutMs = 5000;
 
-export const statefulSetFlags = {
+const statefulSetFlags = {
   configMap: text(
     "cluster-record",
     "",
@@ -47,19 +49,26 @@ export const statefulSetFlags = {
   ),
 };
 
-const help = `Runs a member as a pod of a Kubernetes StatefulSet. The pods found one cluster, follow the
-StatefulSet's replicas, and replace a member that has lost its volume.
-
-Usage:
-  portal statefulset start [flags] -- [flags of portal server]
-  portal statefulset replace-pods [flags] -- STATEFULSET
-
-Flags:
-${describeFlags(statefulSetFlags)}
-
---name must be the pod's name, and --initial-advertise-peer-urls its URL in the headless service.
-replace-pods deletes the pods that are outdated and not ready, unless the cluster has formed.
-`;
+export const statefulSetHelp: ServingHelp = {
+  paragraphs: [
+    "Runs a member as a pod of a Kubernetes StatefulSet. The pods bootstrap one cluster, follow the StatefulSet's replicas, and replace a member that has lost its volume.",
+    "--name must be the pod's name, and --initial-advertise-peer-urls its URL in the headless service. Both are flags of the server.",
+    "`replace-pods` deletes the pods of the named StatefulSet that are outdated and not ready, unless the cluster has formed.",
+  ],
+  usages: [
+    "portal statefulset start [flags] -- [flags of portal server]",
+    "portal statefulset replace-pods [flags] -- STATEFULSET",
+  ],
+  flags: statefulSetFlags,
+  examples: [
+    "portal statefulset start --cluster-record kv-cluster -- --name kv-0 \\\n" +
+      "      --data-dir /data --listen-client-urls http://0.0.0.0:2379 \\\n" +
+      "      --advertise-client-urls http://kv-0.kv-peers.default.svc:2379 \\\n" +
+      "      --listen-peer-urls http://0.0.0.0:2380 \\\n" +
+      "      --initial-advertise-peer-urls http://kv-0.kv-peers.default.svc:2380",
+    "portal statefulset replace-pods --cluster-record kv-cluster -- kv",
+  ],
+};
 
 export async function runStatefulSet(argv: readonly string[], io: ServerIo): Promise<ServerExit> {
   const end = argv.includes("--") ? argv.indexOf("--") : argv.length;
@@ -68,7 +77,7 @@ export async function runStatefulSet(argv: readonly string[], io: ServerIo): Pro
     const command = argv[0] === "replace-pods" ? argv[0] : "start";
     const flags = parseProxyFlags(statefulSetFlags, argv.slice(0, end), command);
     if (flags === "help") {
-      io.stdout.write(help);
+      io.stdout.write(spellCommands(formatServingHelp(statefulSetHelp), io.tool));
       return { exitCode: 0 };
     }
     const apiOf = apiFactory(flags, io.environment);

@@ -13,7 +13,10 @@ export function frontDoorFlags(): Option[] {
       "--front-door-socket <path>",
       "admin socket of a running Caddy to configure, instead of starting one",
     ).conflicts("caddy"),
-    new Option("--front-door-storage <dir>", "data directory of that Caddy, to share certificates"),
+    new Option(
+      "--front-door-storage <dir>",
+      "data directory of the Caddy at --front-door-socket, to share certificates",
+    ),
     new Option(
       "--acme-directory <url>",
       "ACME server for certificates (default: Let's Encrypt)",

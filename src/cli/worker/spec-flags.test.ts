@@ -1,6 +1,7 @@
 import { Command } from "commander";
 import { expect, test } from "vitest";
-import { addSpecFlags, requestOfFlags } from "./spec-flags.ts";
+import { addSpecFlags } from "./add-spec-flags.ts";
+import { requestOfFlags } from "./spec-flags.ts";
 
 function requestOf(...words: string[]) {
   const flags = addSpecFlags(new Command()).parse(words, { from: "user" }).opts();

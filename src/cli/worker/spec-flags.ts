@@ -1,16 +1,12 @@
-// Defines the flags of `portal worker create` and `portal worker set`, and converts them to a
-// specification. Fields that have no flag can be set in a file for `portal worker apply`.
+// Converts the flags that add-spec-flags.ts declares to a worker's specification. Fields that have no
+// flag can be set in a file for `portal worker apply`.
 
-import { domainToASCII } from "node:url";
-import { type Command, Option } from "commander";
 import { UsageError } from "../../base/operation-error.ts";
-import { parseAddress } from "../../base/text/address.ts";
 import { resolveKeepingLinks } from "../../io/disk/directory-access.ts";
 import type { CreateRequest } from "../../scheduler/commands/api/worker-requests.ts";
 import type { WorkerSpec, WorkerSpecInput } from "../../scheduler/shared/model/worker-spec.ts";
-import { parseDurationMs, sizeOption } from "../text/parse-number.ts";
 
-type Pairs = Readonly<Record<string, string>>;
+export type Pairs = Readonly<Record<string, string>>;
 
 export interface SpecFlags {
   readonly count?: number;
@@ -68,144 +64,6 @@ type EveryField<Group> = Readonly<Record<keyof NonNullable<Group>, unknown>>;
 
 /** Marks a field that has no flag. It can be set in a worker file, or with `portal worker set NAME field=value`. */
 const noFlag = undefined;
-
-type Parse = (text: string, before?: never) => unknown;
-
-export function addSpecFlags(command: Command): Command {
-  const add = (flags: string, help: string, parse?: Parse) => {
-    const option = new Option(flags, help);
-    command.addOption(parse ? option.argParser(parse as never) : option);
-  };
-  const choice = (flags: string, help: string, choices: readonly string[]) =>
-    command.addOption(new Option(flags, help).choices(choices));
-  add("-n, --count <number>", "number of instances (default: 1)", whole("count"));
-  add("--module", "run the command as a Node.js module in threads");
-  add("--threads <number>", "threads per instance, with --module", whole("threads"));
-  add("--shell", "run the command as a shell command line");
-  add("--job", "run to completion instead of continuously");
-  add("--schedule <cron>", 'run as a job on a cron schedule, e.g. "*/5 * * * *"');
-  add("--time-zone <name>", "time zone for --schedule, e.g. Europe/Berlin (default: UTC)");
-  choice("--overlap <policy>", "what to do if the previous run is still active", [
-    "skip",
-    "allow",
-    "replace",
-  ]);
-  add(
-    "--time-limit <duration>",
-    "stop a job or scheduled run after this time, and count it as failed",
-    duration("time-limit"),
-  );
-  add(
-    "--cwd <directory>",
-    "working directory (default: the current directory, if the cluster is local)",
-  );
-  add("--run-as <user>", "user to run as; requires an agent that runs as root");
-  add(
-    "-e, --env <name=value>",
-    "set an environment variable; without =value, copy it from the current environment",
-    pairs("env"),
-  );
-  add(
-    "--env-file <file>",
-    "read environment variables from a file of NAME=value lines, once",
-    (file, before?: string[]) => [...(before ?? []), file],
-  );
-  add(
-    "--secret <name=key>",
-    "set a variable to the value of a key, without revealing it",
-    pairs("secret"),
-  );
-  add(
-    "--config <name=key>",
-    "set a variable to the value of a key, and notify the worker when it changes",
-    pairs("config"),
-  );
-  add("-l, --label <name=value>", "run only on agents with this label", pairs("label"));
-  add("--cpu <cores>", "cores to reserve for each instance, e.g. 0.5", number("cpu"));
-  add("--cpu-max <cores>", "CPU limit; an instance is throttled above it", number("cpu-max"));
-  add("--memory <size>", "memory to reserve for each instance, e.g. 256MiB", sizeOption("memory"));
-  add(
-    "--memory-max <size>",
-    "memory limit; an instance is restarted above it",
-    sizeOption("memory-max"),
-  );
-  add("--apart", "run at most one instance on each machine");
-  add("--depends-on <names>", "start only after these workers are ready or done", list);
-  add("--priority <number>", "workers with a higher priority are placed first", whole("priority"));
-  choice("--restart <policy>", "when to restart an instance that exits", [
-    "always",
-    "on-failure",
-    "never",
-  ]);
-  add("--keep <paths>", "keep these directories and SQLite databases across deploys", list);
-  add("--discard <patterns>", "let a deploy leave these written files behind", list);
-  add("--assets <directories>", "serve the previous version's files in these for a day", list);
-  addCommandFlags(add);
-  addPortFlags(add);
-  addHealthFlags(add);
-  add("--ready-http <url>", "mark an instance as ready when this URL responds");
-  add("--ready-tcp <host:port>", "mark an instance as ready when this address accepts connections");
-  add("--ready-message", "mark an instance as ready when it reports so through portal-kv/worker");
-  add("--live-http <url>", "restart an instance when this URL stops responding");
-  add(
-    "--stop-timeout <duration>",
-    "time to wait after the stop signal before killing an instance",
-    duration("stop-timeout"),
-  );
-  add("--stop-whole-group", "also send the stop signal to child processes");
-  add("--stderr-apart", "write standard error to a separate log");
-  choice("--update <order>", "order in which an update replaces instances", [
-    "stop-first",
-    "start-first",
-  ]);
-  add(
-    "--max-parallel <number>",
-    "number of instances that an update replaces at a time",
-    whole("max-parallel"),
-  );
-  return command;
-}
-
-function addCommandFlags(add: (flags: string, help: string) => void): void {
-  add("--build <command>", "shell command that builds new code on each agent, e.g. 'npm ci'");
-  add("--release <command>", "shell command to run once before new code starts, e.g. a migration");
-}
-
-function addPortFlags(add: (flags: string, help: string, parse?: Parse) => void): void {
-  add(
-    "--port <[host:]port>",
-    "stable address that forwards to the $PORT of the ready instances (default host: 127.0.0.1)",
-    stableAddress,
-  );
-  add(
-    "--domain <name>",
-    "serve this domain with HTTPS, or http://NAME without; repeatable",
-    domains,
-  );
-  add("--site", "serve --port as HTTP, with forwarding headers and sticky sessions");
-  add("--assign-ports <names>", "give each instance free ports, as $PORT and $PORT_<NAME>", list);
-  add("--publish <targets>", "list the ready instances for grpc, registry or traefik", list);
-  add(
-    "--drain-timeout <duration>",
-    "time to wait for an instance's connections before the stop signal (default: 10s)",
-    duration("drain-timeout"),
-  );
-  add("--check <path>", "mark an instance as ready when this path responds on its $PORT");
-}
-
-function addHealthFlags(add: (flags: string, help: string, parse?: Parse) => void): void {
-  add("--check-header <name=value>", "send this header with HTTP checks", pairs("check-header"));
-  add(
-    "--check-status <status>",
-    "status that HTTP checks require (default: 200 to 399)",
-    whole("check-status"),
-  );
-  add(
-    "--roll-back-window <duration>",
-    "roll back if instances keep crashing within this time after an update",
-    duration("roll-back-window"),
-  );
-}
 
 /**
  * Builds the request for `portal worker create`. If `isLocal` is set, the cluster is on this
@@ -386,62 +244,4 @@ function defined(
     ([, value]) => value !== undefined && value !== false,
   );
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
-}
-
-export function pairs(flag: string) {
-  return (text: string, before: Pairs = {}): Pairs => {
-    const at = text.indexOf("=");
-    if (at < 0 && flag === "env" && text !== "") return { ...before, [text]: "\0" };
-    if (at > 0) return { ...before, [text.slice(0, at)]: text.slice(at + 1) };
-    const example =
-      { env: "PORT=80", label: "zone=a", "check-header": "Host=example.com" }[flag] ??
-      "PASSWORD=secrets/database";
-    throw new UsageError(`--${flag}: "${text}" is not name=value`, `e.g. --${flag} ${example}`);
-  };
-}
-
-export function list(text: string, before: readonly string[] = []): readonly string[] {
-  return [...before, ...text.split(",").filter((name) => name !== "")];
-}
-
-/** Accepts names as a browser shows them. The schema rejects those that remain invalid. */
-export function domains(text: string, before: readonly string[] = []): readonly string[] {
-  const names = text.split(",").map((word) => {
-    const pattern = /^(?:https:\/\/|(http:\/\/))?([^/\\?#]+?)\.?\/?$/;
-    const [, prefix = "", name = ""] = pattern.exec(word.trim().toLowerCase()) ?? [];
-    return prefix + (domainToASCII(name) || word);
-  });
-  return [...new Set([...before, ...names])];
-}
-
-function stableAddress(text: string): SpecFlags["port"] {
-  const address = parseAddress(/^\d+$/.test(text) ? `:${text}` : text);
-  if (typeof address === "string" || address.port === 0) {
-    const example = "e.g. 8080, or 0.0.0.0:8080 to accept connections from other machines";
-    throw new UsageError(`--port: "${text}" is not a port from 1 to 65535, or host:port`, example);
-  }
-  const { host, port } = address;
-  return host === "" || host === "localhost" ? { port } : { host, port };
-}
-
-function whole(flag: string) {
-  return (text: string): number => {
-    if (/^-?\d{1,9}$/.test(text)) return Number(text);
-    throw new UsageError(`--${flag}: "${text}" is not a whole number`);
-  };
-}
-
-function number(flag: string) {
-  return (text: string): number => {
-    if (/^\d{1,9}(\.\d+)?$/.test(text)) return Number(text);
-    throw new UsageError(`--${flag}: "${text}" is not a number`, "0.5 is half a core");
-  };
-}
-
-export function duration(flag: string) {
-  return (text: string): number => {
-    const ms = parseDurationMs(text);
-    if (ms !== undefined) return Math.round(ms);
-    throw new UsageError(`--${flag}: "${text}" is not a duration`, "e.g. 500ms, 5s or 1m30s");
-  };
 }

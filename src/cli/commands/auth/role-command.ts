@@ -13,6 +13,10 @@ import {
 import { nameListView, rolePermissionsView } from "../../output/auth-views.ts";
 import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
+const roleHelp = "name of a role, as in `portal role list`";
+const keyHelp = "a single key, a prefix, or the start of a range";
+const endKeyHelp = "end of the range that starts at <key>; the end itself is excluded";
+
 interface RangeFlags extends YesFlags {
   readonly prefix?: boolean;
   readonly fromKey?: boolean;
@@ -34,18 +38,21 @@ export function roleCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "add <role>",
+    arguments: { role: "name of the new role, which starts without permissions" },
     summary: "Add a role",
     examples: ["portal role add reports"],
     action: addRole,
   });
   clientCommand(cli, group, {
     usage: "delete <role>",
+    arguments: { role: roleHelp },
     summary: "Delete a role",
     examples: ["portal role delete reports"],
     action: deleteRole,
   }).option(...yesOption);
   clientCommand(cli, group, {
     usage: "get <role>",
+    arguments: { role: roleHelp },
     summary: "Show a role's permissions",
     examples: ["portal role get reports"],
     action: getRole,
@@ -64,6 +71,12 @@ export function roleCommand(cli: Cli, program: Command): Command {
   withRange(
     clientCommand(cli, group, {
       usage: "grant-permission <role> <read|write|readwrite> <key> [endkey]",
+      arguments: {
+        role: roleHelp,
+        "read|write|readwrite": "kind of access to allow",
+        key: keyHelp,
+        endkey: endKeyHelp,
+      },
       summary: "Grant a role access to a key or range",
       examples: [
         "portal role grant-permission reports read config",
@@ -76,6 +89,7 @@ export function roleCommand(cli: Cli, program: Command): Command {
   withRange(
     clientCommand(cli, group, {
       usage: "revoke-permission <role> <key> [endkey]",
+      arguments: { role: roleHelp, key: keyHelp, endkey: endKeyHelp },
       summary: "Revoke the permission granted for exactly this key or range",
       examples: ["portal role revoke-permission reports reports/ --prefix"],
       action: revoke,

@@ -15,6 +15,8 @@ import { askNewPassword } from "../../terminal/ask-password.ts";
 import { readLines } from "../../terminal/cli-io.ts";
 import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
+const userHelp = "name of a user, as in `portal user list`";
+
 interface PasswordFlags extends YesFlags {
   readonly interactive: boolean;
 }
@@ -38,6 +40,7 @@ export function userCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "add <name[:password]>",
+    arguments: { "name[:password]": "name of the new user, optionally with the password" },
     summary: "Add a user",
     details:
       "Prompts for the password twice. A password passed on the command line is visible to other users of the machine.",
@@ -50,12 +53,14 @@ export function userCommand(cli: Cli, program: Command): Command {
     .option("--no-password", "create a user that can authenticate only with a client certificate");
   clientCommand(cli, group, {
     usage: "delete <name>",
+    arguments: { name: userHelp },
     summary: "Delete a user",
     examples: ["portal user delete ann"],
     action: deleteUser,
   }).option(...yesOption);
   clientCommand(cli, group, {
     usage: "get <name>",
+    arguments: { name: userHelp },
     summary: "Show a user's roles",
     examples: ["portal user get ann", "portal user get ann --detail"],
     action: getUser,
@@ -69,6 +74,7 @@ export function userCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "passwd <name>",
+    arguments: { name: userHelp },
     summary: "Change a user's password",
     examples: ["portal user passwd ann"],
     action: changePassword,
@@ -78,12 +84,14 @@ export function userCommand(cli: Cli, program: Command): Command {
     .option("--no-interactive", noInteractiveHelp);
   clientCommand(cli, group, {
     usage: "grant-role <user> <role>",
+    arguments: { user: userHelp, role: "name of a role, as in `portal role list`" },
     summary: "Grant a role to a user",
     examples: ["portal user grant-role ann reports"],
     action: grantRole,
   });
   clientCommand(cli, group, {
     usage: "revoke-role <user> <role>",
+    arguments: { user: userHelp, role: "one of the user's roles, as in `portal user get`" },
     summary: "Revoke a role from a user",
     examples: ["portal user revoke-role ann reports"],
     action: revokeRole,

@@ -30,8 +30,8 @@ export function alarmCommand(cli: Cli, program: Command): Command {
     usage: "disarm",
     summary: "Clear all alarms",
     details: [
-      "After a NOSPACE alarm, free space first: delete keys, run `portal compact` and, on etcd, `portal defrag`. `portal du` shows what fills the store.",
-      "Otherwise the next put raises the alarm again.",
+      "After a NOSPACE alarm, free space first: delete keys, run `portal compact` and, on etcd, `portal defrag`.",
+      "Otherwise the next put raises the alarm again. `portal du` shows what fills the store.",
     ].join(" "),
     examples: ["portal alarm disarm"],
     action: disarm,

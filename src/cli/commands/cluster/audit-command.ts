@@ -7,9 +7,10 @@ import { type Cli, clientCommand } from "../../context/command-run.ts";
 export function auditCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "audit <file>...",
+    arguments: { file: "a member's audit log, or - for standard input" },
     summary: "Search audit logs for the caller that changed a key",
     details:
-      "Reads the files of --audit-log with their rotated backups, or standard input for -, and needs no connection. Pass the file of every member, because each logs only the calls that it receives. Warns if records are missing.",
+      "Reads the files of --audit-log with their rotated backups, and needs no connection. Pass the file of every member, because each logs only the calls that it receives. Warns if records are missing.",
     examples: [
       "portal audit audit.log --key config/db",
       "portal audit m1/audit.log m2/audit.log m3/audit.log --prefix jobs/ --since 2h",

@@ -31,7 +31,7 @@ import { topCommand } from "./top-command.ts";
 export function clusterCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "cluster",
-    summary: "Show the status and health of the whole cluster",
+    summary: "Show the status, health and load of the whole cluster",
     examples: ["portal cluster status", "portal cluster health -w json"],
   });
   clientCommand(cli, group, {

@@ -29,7 +29,12 @@ export function defragCommand(cli: Cli, program: Command): Command {
     action: defrag,
   })
     .option("--cluster", "defragment all members of the cluster")
-    .addOption(new Option("--data-dir <dir>").hideHelp());
+    .addOption(
+      new Option(
+        "--data-dir <dir>",
+        "refused, because Portal defragments only running members",
+      ).hideHelp(),
+    );
 }
 
 async function defrag(run: CommandRun, args: string[], flags: DefragFlags): Promise<void> {

@@ -10,6 +10,8 @@ import {
 } from "../../context/command-run.ts";
 import { downgradeView } from "../../output/member-views.ts";
 
+const versionHelp = "etcd version that is one minor version below the cluster's, such as 3.6";
+
 type Action = "validate" | "enable" | "cancel";
 
 export function downgradeCommand(cli: Cli, program: Command): Command {
@@ -20,12 +22,14 @@ export function downgradeCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "validate <version>",
+    arguments: { version: versionHelp },
     summary: "Check whether the cluster can be downgraded to a version",
     examples: ["portal downgrade validate 3.6"],
     action: (run, args) => downgrade(run, args, "validate"),
   });
   clientCommand(cli, group, {
     usage: "enable <version>",
+    arguments: { version: versionHelp },
     summary: "Start a downgrade, after which you replace the members one at a time",
     examples: ["portal downgrade enable 3.6"],
     action: (run, args) => downgrade(run, args, "enable"),

@@ -34,7 +34,7 @@ const clusterOption = ["--cluster", "query all members of the cluster"] as const
 export function endpointCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "endpoint",
-    summary: "Show the health, status or hash of individual endpoints, or scrub them",
+    summary: "Show the health, status or hash of endpoints, or scrub them",
     examples: ["portal endpoint health", "portal endpoint status --cluster -w table"],
   }).option(...clusterOption);
   clientCommand(cli, group, {

@@ -19,6 +19,8 @@ import {
 import { parseHexId } from "../../text/parse-number.ts";
 import { isSerializable } from "../kv/range-flags.ts";
 
+const idHelp = "hexadecimal ID, as in `portal member list`";
+
 interface UrlFlags {
   readonly peerUrls?: string;
   readonly learner?: boolean;
@@ -41,6 +43,7 @@ export function memberCommand(cli: Cli, program: Command): Command {
   }).option("--consistency <level>", "read consistency: l (linearizable) or s (serializable)", "l");
   clientCommand(cli, group, {
     usage: "add <name>",
+    arguments: { name: "the --name with which the new member will start" },
     summary: "Add a member and print the settings to start it with",
     examples: ["portal member add m2 --peer-urls=http://10.0.0.2:2380 --learner"],
     action: add,
@@ -49,6 +52,7 @@ export function memberCommand(cli: Cli, program: Command): Command {
     .option("--learner", "add it as a learner, which does not vote until it is promoted");
   clientCommand(cli, group, {
     usage: "remove <member-id>",
+    arguments: { "member-id": idHelp },
     summary: "Remove a member",
     examples: ["portal member remove ac7c97ef0ec193b0"],
     action: (run, args) =>
@@ -56,6 +60,7 @@ export function memberCommand(cli: Cli, program: Command): Command {
   });
   clientCommand<UrlFlags>(cli, group, {
     usage: "update <member-id>",
+    arguments: { "member-id": idHelp },
     summary: "Change a member's peer URLs",
     examples: ["portal member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.3:2380"],
     action: (run, args, flags) => {
@@ -67,6 +72,7 @@ export function memberCommand(cli: Cli, program: Command): Command {
   }).option(...peerUrlsOption);
   clientCommand(cli, group, {
     usage: "promote <member-id>",
+    arguments: { "member-id": idHelp },
     summary: "Promote a learner to a voting member",
     examples: ["portal member promote ac7c97ef0ec193b0"],
     action: (run, args) =>

@@ -14,6 +14,7 @@ import { parseHexId } from "../../text/parse-number.ts";
 export function moveLeaderCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {
     usage: "move-leader <member-id>",
+    arguments: { "member-id": "hexadecimal ID of the new leader, as in `portal member list`" },
     summary: "Transfer leadership to another member",
     details: "The current leader must be among --endpoints, so list all members there.",
     examples: ["portal move-leader ac7c97ef0ec193b0 --endpoints=m1:2379,m2:2379,m3:2379"],

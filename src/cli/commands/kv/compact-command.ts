@@ -17,6 +17,7 @@ interface CompactFlags {
 export function compactCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {
     usage: "compact <revision>",
+    arguments: { revision: "oldest revision that stays readable" },
     summary: "Discard the history before a revision",
     details: "Current values are kept. Afterwards, reads and watches at earlier revisions fail.",
     examples: ["portal compact 1000", "portal compact 1000 --physical"],

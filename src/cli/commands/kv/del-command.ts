@@ -30,7 +30,11 @@ export function addDelFlags(command: Command): Command {
 export function delCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "del <key> [range-end]",
-    summary: "Delete a key or a range of keys [key, range-end)",
+    arguments: {
+      key: "key to delete, or the prefix or start of a range",
+      "range-end": "end of the range that starts at <key>; the end itself is excluded",
+    },
+    summary: "Delete a key or a range of keys",
     examples: ["portal del greeting", "portal del --prefix users/ --prev-kv"],
     aliases: ["delete"],
     action: del,

@@ -14,6 +14,10 @@ interface ElectFlags {
 export function electCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {
     usage: "elect <election> [proposal]",
+    arguments: {
+      election: "name of the election, which is the prefix of its candidates' keys",
+      proposal: "value that observers see while this candidate leads; required without --listen",
+    },
     summary: "Campaign in a leader election, or observe its leader",
     details: [
       "With a proposal, waits until elected, prints the leader key and the proposal, and stays leader until interrupted.",

@@ -8,6 +8,7 @@ export function exportCommand(cli: Cli, program: Command): Command {
   return (
     clientCommand(cli, program, {
       usage: "export <prefix>",
+      arguments: { prefix: "text with which the exported keys start, or '' for all keys" },
       summary: "Write the keys under a prefix as JSON",
       details:
         "All keys are read at one revision. The output has one key per line, with binary data in base64, and `portal import` reads it. It includes secrets, but no history, leases or users. The prefix '' exports every key except the workers' stored code.",
@@ -23,6 +24,8 @@ export function exportCommand(cli: Cli, program: Command): Command {
       .option("--include-code", "also export the code that `portal worker deploy` has stored")
       .option("--dry-run", "list the keys and the size of the export, and write nothing")
       // Users of `get --prefix` type this flag from habit.
-      .addOption(new Option("--prefix").hideHelp())
+      .addOption(
+        new Option("--prefix", "ignored, because the argument is always a prefix").hideHelp(),
+      )
   );
 }

@@ -22,6 +22,10 @@ const firstPageKeys = 512;
 export function getCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "get <key> [range-end]",
+    arguments: {
+      key: "key to read, or the prefix or start of a range",
+      "range-end": "end of the range that starts at <key>; the end itself is excluded",
+    },
     summary: "Get a key or a range of keys",
     details:
       "A large range is read in chunks, all at the same revision, and printed as the chunks arrive.",

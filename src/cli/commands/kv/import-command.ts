@@ -7,9 +7,10 @@ import { integerOption } from "../../text/parse-number.ts";
 export function importCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {
     usage: "import <file>",
+    arguments: { file: "JSON file to read, or - for standard input" },
     summary: "Create and update keys from a file",
     details: [
-      "Reads the output of `portal export`, `etcdctl get --prefix -w json` or `consul kv export` (- for standard input). It validates the whole file and compares it with the store before it writes, and it never deletes a key. On a terminal, it asks before it changes existing keys.",
+      "Reads the output of `portal export`, `etcdctl get --prefix -w json` or `consul kv export`. It validates the whole file and compares it with the store before it writes, and it never deletes a key. On a terminal, it asks before it changes existing keys.",
       "A key that changes after the comparison is left alone and reported. A large import takes several transactions. If it stops, it reports which keys were written, and you can run it again.",
     ].join("\n\n"),
     examples: [

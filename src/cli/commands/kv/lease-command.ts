@@ -18,6 +18,8 @@ import {
 import { doneView, leaseHex } from "../../output/view.ts";
 import { parseHexId, parseInteger } from "../../text/parse-number.ts";
 
+const idHelp = "hexadecimal ID, which `portal lease grant` prints";
+
 export function leaseCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "lease",
@@ -26,24 +28,28 @@ export function leaseCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "grant <ttl-seconds>",
+    arguments: { "ttl-seconds": "time after which the lease expires unless it is renewed" },
     summary: "Create a lease",
     examples: ["portal lease grant 60"],
     action: grant,
   });
   clientCommand(cli, group, {
     usage: "revoke <lease-id>",
+    arguments: { "lease-id": idHelp },
     summary: "Revoke a lease and delete its keys",
     examples: ["portal lease revoke 694d5765fc71500b"],
     action: revoke,
   });
   clientCommand(cli, group, {
     usage: "timetolive <lease-id>",
+    arguments: { "lease-id": idHelp },
     summary: "Show a lease's remaining TTL",
     examples: ["portal lease timetolive 694d5765fc71500b --keys"],
     action: timeToLive,
   }).option("--keys", "also list the keys attached to the lease");
   clientCommand(cli, group, {
     usage: "keep-alive <lease-id>",
+    arguments: { "lease-id": idHelp },
     summary: "Renew a lease until interrupted",
     examples: [
       "portal lease keep-alive 694d5765fc71500b",

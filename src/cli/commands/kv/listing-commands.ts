@@ -10,6 +10,7 @@ const aboutPrefix =
 export function lsCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "ls [prefix]",
+    arguments: { prefix: "list only the keys that start with this text" },
     summary: "List one level of keys",
     details: `Keys that are the same up to the next separator are shown as one folder. ${aboutPrefix}`,
     examples: [
@@ -25,6 +26,7 @@ export function lsCommand(cli: Cli, program: Command): Command {
 export function duCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "du [prefix]",
+    arguments: { prefix: "count only the keys that start with this text" },
     summary: "Show which keys fill the store",
     details: `Shows the keys and bytes below each entry of one level, largest first, and compares them with the size of the database. It reads every value under the prefix. ${aboutPrefix}`,
     examples: ["portal du", "portal du /registry/", "portal du /registry/ --limit 100 -w json"],
@@ -39,6 +41,8 @@ function addLevelFlags(command: Command): Command {
     command
       .option("--separator <text>", "the text that ends a folder's name", "/")
       // Users of `get --prefix` type this flag from habit.
-      .addOption(new Option("--prefix").hideHelp())
+      .addOption(
+        new Option("--prefix", "ignored, because the argument is always a prefix").hideHelp(),
+      )
   );
 }

@@ -18,6 +18,10 @@ interface LockFlags {
 export function lockCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {
     usage: "lock <name> [-- command...]",
+    arguments: {
+      name: "name of the lock, which is the prefix of its contenders' keys",
+      command: "program to run while the lock is held, with its arguments",
+    },
     summary: "Acquire a distributed lock",
     details: [
       "Waits for the lock, prints its key and holds it until interrupted. With a command, holds the lock while the command runs",

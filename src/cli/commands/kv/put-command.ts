@@ -29,11 +29,15 @@ export function addPutFlags(command: Command): Command {
 export function putCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "put <key> [value]",
+    arguments: {
+      key: "key to create or overwrite",
+      value: "text to store, or '' for an empty value",
+    },
     summary: "Set a key to a value",
     details: [
       "If the value is omitted, it is read from standard input.",
       "Put '--' before a value that starts with '-', so that it is not parsed as a flag.",
-    ].join("\n"),
+    ].join(" "),
     examples: [
       "portal put greeting hello",
       "portal put config < config.json",

@@ -21,7 +21,7 @@ export function txnCommand(cli: Cli, program: Command): Command {
       "the requests to run if all comparisons succeed, and the requests to run otherwise.",
       "A comparison tests a key's version, create, mod, value or lease with =, !=, > or <.",
       "A request is a put, get or del with its usual flags.",
-    ].join("\n"),
+    ].join(" "),
     examples: [
       "portal txn --interactive",
       'printf \'create("lock") = "0"\\n\\nput lock me\\n\\nget lock\\n\' | portal txn',

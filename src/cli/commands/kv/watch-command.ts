@@ -23,14 +23,19 @@ import {
 export function watchCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "watch <key> [range-end] [-- command...]",
+    arguments: {
+      key: "key to watch, or the prefix or start of a range",
+      "range-end": "end of the range that starts at <key>; the end itself is excluded",
+      command: "program to run for each event, with its arguments",
+    },
     summary: "Print changes to a key or range as they happen",
     details: [
       "Reconnects automatically, without losing or repeating events.",
-      "A command after '--' runs for every event, with PORTAL_WATCH_KEY, _VALUE, _EVENT_TYPE",
-      "and _REVISION in its environment (also as ETCD_WATCH_*, quoted as etcdctl does).",
-      "The key may come from PORTAL_WATCH_KEY or ETCDCTL_WATCH_KEY (and _RANGE_END).",
+      "A command after '--' runs for every event, with PORTAL_WATCH_KEY, PORTAL_WATCH_VALUE, PORTAL_WATCH_EVENT_TYPE",
+      "and PORTAL_WATCH_REVISION in its environment (also as ETCD_WATCH_*, quoted as etcdctl does).",
+      "PORTAL_WATCH_KEY and PORTAL_WATCH_RANGE_END (or ETCDCTL_WATCH_*) can replace the arguments.",
       "With --interactive, lines `watch <key> ...` and `progress` are read from standard input.",
-    ].join("\n"),
+    ].join(" "),
     examples: [
       "portal watch greeting",
       "portal watch --prefix users/ --rev 1",

@@ -8,6 +8,10 @@ import { integerOption } from "../../text/parse-number.ts";
 export function makeMirrorCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "make-mirror <destination>",
+    arguments: {
+      destination:
+        "comma-separated endpoints of the cluster to copy to; --endpoints names the source",
+    },
     summary: "Copy keys to another cluster and keep them up to date",
     details: [
       "Copies the existing keys and then every change, until interrupted. Resumes automatically after an outage on either side.",
@@ -35,8 +39,11 @@ export function makeMirrorCommand(cli: Cli, program: Command): Command {
       integerOption("max-txn-ops"),
       128,
     )
-    // This flag is accepted for etcdctl compatibility and ignored. A certificate or an https:// URL
-    // enables TLS.
-    .addOption(new Option("--dest-insecure-transport").hideHelp());
+    .addOption(
+      new Option(
+        "--dest-insecure-transport",
+        "accepted for etcdctl scripts and ignored, even if false; a certificate or an https:// URL enables TLS",
+      ).hideHelp(),
+    );
   return addAccessFlags(command, "dest", "destination");
 }

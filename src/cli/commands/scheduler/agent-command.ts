@@ -47,7 +47,7 @@ const maxStopMs = 1_800_000;
 export function agentCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "agent",
-    summary: "Run workers on this machine",
+    summary: "Run an agent, which runs workers on this machine",
     details: [
       "Registers this machine, starts and stops the workers that the scheduler places on it, and reports their status.",
       "Ctrl-C stops the workers, as does a shutdown under systemd. After SIGTERM or a crash, they keep running for --lease-ttl. If you restart the agent within",
@@ -82,7 +82,10 @@ function options(): Option[] {
       .default(20_000, "20s"),
     new Option("--stop-workers", "stop the workers on SIGTERM as well as on Ctrl-C"),
     new Option("--no-stop-workers", "leave the workers running, even after Ctrl-C"),
-    new Option("--stop-leftovers", "only stop the workers that an earlier agent has left running"),
+    new Option(
+      "--stop-leftovers",
+      "stop the workers that an earlier agent has left running, and exit",
+    ),
     new Option("--apps-unit <unit>", "running systemd unit with Delegate= that holds the workers"),
     new Option("--reserve-cpu <cores>", "CPU cores to withhold from workers")
       .argParser(parseCores)
@@ -103,7 +106,7 @@ function options(): Option[] {
       "--port-range <first-last>",
       "ports to assign to instances (default: 14000-19999)",
     ).argParser(parsePortRange),
-    ...frontDoorFlags(),
+    ...frontDoorFlags().map((option) => option.helpGroup("Domain and HTTPS options:")),
     new Option("--no-plan", "do not run the planner; leave that to other agents and Transfers"),
     new Option("--log-format <format>", "format of the agent's log")
       .choices(["short", "json"])

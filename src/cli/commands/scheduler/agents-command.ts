@@ -4,6 +4,8 @@ import type { Command } from "commander";
 import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 import { waitTimeoutOption, withWait } from "./worker-command.ts";
 
+const nameHelp = "name of an agent, as in `portal agents list`";
+
 export function agentsCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "agents",
@@ -19,12 +21,14 @@ export function agentsCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "show <name>",
+    arguments: { name: nameHelp },
     summary: "Show an agent and the instances that it runs",
     examples: ["portal agents show node-2"],
     load: async () => (await import("../../worker/agent-actions.ts")).show,
   });
   clientCommand(cli, group, {
     usage: "drain <name>",
+    arguments: { name: nameHelp },
     summary: "Move an agent's instances elsewhere and stop scheduling on it",
     examples: [
       'portal agents drain node-2 --reason "new disk"',
@@ -40,6 +44,7 @@ export function agentsCommand(cli: Cli, program: Command): Command {
   withWait(
     clientCommand(cli, group, {
       usage: "rebalance [worker]",
+      arguments: { worker: "move only this worker's instances" },
       summary: "Move instances of services to agents that have fewer, for example after a drain",
       details: "Instances move according to their worker's update settings.",
       examples: ["portal agents rebalance --dry-run", "portal agents rebalance demo --wait"],
@@ -48,6 +53,7 @@ export function agentsCommand(cli: Cli, program: Command): Command {
   );
   clientCommand(cli, group, {
     usage: "usage <name>",
+    arguments: { name: nameHelp },
     summary: "Show an agent's CPU and memory usage over the last hour",
     examples: ["portal agents usage node-2", "portal agents usage node-2 --day -w json"],
     load: async () => (await import("../../worker/observe-actions.ts")).agentUsage,

@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
-import { domains } from "../../worker/spec-flags.ts";
+import { domains } from "../../worker/add-spec-flags.ts";
 import { addAppFlags } from "./app-flags.ts";
 import { waitTimeoutOption } from "./worker-command.ts";
 
@@ -26,12 +26,16 @@ export function initCommand(cli: Cli, program: Command): Command {
 export function deployCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "deploy",
-    summary: "Deploy the app in portal.yaml, rolling back if any of its processes fails",
+    summary: "Deploy the app in portal.yaml, rolling back if a process fails",
     examples: ["portal deploy", "portal deploy --app shop-staging --domain staging.example.com"],
     load: async () => (await releaseActions()).deploy,
   });
   return addChangeFlags(command)
-    .option("--domain <name>", "domain of a copy with another --app; repeatable", domains)
+    .option(
+      "--domain <name>",
+      "domain for a copy of the app that --app deploys under another name; repeatable",
+      domains,
+    )
     .option("--rebuild", "build a new release with the current variables, even from unchanged code")
     .option("--replace", "take over existing workers even if the file lacks their settings")
     .option("--reuse-data", "let a new app use the kept data of a deleted one with its name");
@@ -41,7 +45,8 @@ export function rollbackCommand(cli: Cli, program: Command): Command {
   return addChangeFlags(
     clientCommand(cli, program, {
       usage: "rollback",
-      summary: "Return an app to its previous code and settings, keeping the current secrets",
+      summary: "Return an app to its previous code and settings",
+      details: "The app keeps its current secrets.",
       examples: ["portal rollback"],
       load: async () => (await releaseActions()).rollBack,
     }),
@@ -63,8 +68,9 @@ function processesCommand(usage: "stop" | "start" | "restart", summary: string) 
 export function maintenanceCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "maintenance <on|off>",
-    summary:
-      "Answer an app's visitors with status 503 and a page, while its processes keep running",
+    arguments: { "on|off": "`on` shows the page, and `off` sends visitors to the app again" },
+    summary: "Show an app's visitors a maintenance page",
+    details: "The page has status 503. The app's processes keep running.",
     examples: ["portal maintenance on", "portal maintenance off"],
     load: async () => (await import("../../app/maintenance-action.ts")).maintenance,
   });
@@ -77,20 +83,42 @@ export function secretsCommand(cli: Cli, program: Command): Command {
     summary: "Manage an app's secrets; a change restarts the app",
     examples: ["portal secrets set STRIPE_KEY", "portal secrets list"],
   });
-  for (const [action, usage, summary, example] of [
+  for (const [action, usage, summary, example, described] of [
     [
       "set",
       "set <NAME[=VALUE]>...",
       "Set secrets from a hidden prompt, standard input or arguments",
       "set TLS_KEY < key.pem",
+      {
+        "NAME[=VALUE]":
+          "variable to set; without =VALUE, the value comes from a prompt or standard input",
+      },
     ],
-    ["importFile", "import <file>", "Set the secrets in a file of NAME=value lines", "import .env"],
-    ["unset", "unset <NAME>...", "Remove secrets", "unset OLD_KEY"],
-    ["list", "list", "List the names of the secrets", "list"],
+    [
+      "importFile",
+      "import <file>",
+      "Set the secrets in a file of NAME=value lines",
+      "import .env",
+      { file: "file such as .env, or - for standard input" },
+    ],
+    [
+      "unset",
+      "unset <NAME>...",
+      "Remove secrets",
+      "unset OLD_KEY",
+      { NAME: "variable name, as in `portal secrets list`" },
+    ],
+    ["list", "list", "List the names of the secrets", "list", {}],
   ] as const) {
     const examples = [`portal secrets ${example}`];
     const load = async () => (await secretActions())[action];
-    const command = clientCommand(cli, group, { usage, summary, examples, load });
+    const command = clientCommand(cli, group, {
+      usage,
+      arguments: described,
+      summary,
+      examples,
+      load,
+    });
     (action === "list" ? addAppFlags : addChangeFlags)(command);
     if (action === "set" || action === "importFile")
       command.option("--create", "create the app if it does not exist yet");
@@ -108,7 +136,7 @@ export function destroyCommand(cli: Cli, program: Command): Command {
     load: async () => (await import("../../app/destroy-action.ts")).destroy,
   });
   return addAppFlags(command)
-    .option("-y, --yes", "do not ask")
+    .option("-y, --yes", "do not ask for confirmation")
     .option("--delete-secrets", "also delete its secrets")
     .option("--delete-data", "also delete its kept data, permanently");
 }

@@ -8,6 +8,7 @@ import { addLogFlags } from "./log-flags.ts";
 export function statusCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "status [app]",
+    arguments: { app: "name of the app, in place of --app" },
     summary: "Show an app's release, processes, domains and problems",
     details: "Without an app, a portal.yaml or an app's token, it lists all apps.",
     examples: ["portal status", "portal status shop -w json"],
@@ -19,6 +20,7 @@ export function statusCommand(cli: Cli, program: Command): Command {
 export function logsCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "logs [process]",
+    arguments: { process: "show only this process of portal.yaml, such as web" },
     summary: "Show an app's output and failed requests, merged in time order",
     examples: [
       "portal logs --follow",

@@ -19,22 +19,24 @@ export function dataCommand(cli: Cli, program: Command): Command {
   })
     .option(
       "--if-enabled",
-      "as the timer does, succeed if backups are off, and skip dumps that are recent",
+      "behave like the timer: succeed if backups are off, and do not repeat recent dumps",
     )
     .option(
       "--forget-damaged",
-      "delete the backups of any server that have lost data, and free their space",
+      "delete all servers' backups from which data is missing, and free their space",
     )
     .option("--resume <app>", "resume the app's `backup` command, which a restore has paused")
     .option("--loaded <app>", "the same as --resume");
   clientCommand(cli, group, {
     usage: "list [app]",
+    arguments: { app: "list only this app's backups and dumps" },
     summary: "List the backups and dumps of all servers, or those of one app",
     examples: ["portal data list shop"],
     load: async () => (await actions()).list,
   });
   clientCommand(cli, group, {
     usage: "restore <app>",
+    arguments: { app: "app whose kept data is replaced" },
     summary: "Run an app on this server with the data of a backup",
     details:
       "Run it on the server that has the app's data, or on any other if that one is lost or has backed up the stopped app. It downloads and checks the backup first, then stops the app while it replaces the files, and keeps the present ones for 14 days.",
@@ -46,6 +48,10 @@ export function dataCommand(cli: Cli, program: Command): Command {
     .option("--yes", "do not ask for confirmation on a terminal");
   clientCommand(cli, group, {
     usage: "load <app> <command>",
+    arguments: {
+      app: "app whose dump is loaded",
+      command: "shell command that loads the dump, quoted as one argument",
+    },
     summary: "Feed a dump of an app's database to a command that loads it",
     details:
       "Use it only if the database has lost its data, because a load can delete newer rows. The dump is the output of `dump` in portal.yaml, and is verified first. The command runs in bash with the app's code and secrets, and reads the dump from standard input.",

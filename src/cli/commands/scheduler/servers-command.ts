@@ -9,7 +9,7 @@ const actions = () => import("../../setup/server-actions.ts");
 export function serversCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "servers",
-    summary: "List and remove the servers that `portal setup --join` has connected",
+    summary: "List, remove and recover the servers that host apps",
     examples: ["portal servers list", "portal servers remove two"],
   });
   clientCommand(cli, group, {
@@ -21,6 +21,7 @@ export function serversCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "remove <name>",
+    arguments: { name: "name of a server, as in `portal servers list`" },
     summary: "Take a running or dead server out of the cluster",
     details: "It moves the server's apps elsewhere, removes its member and stops its services.",
     examples: ["portal servers remove two"],

@@ -30,12 +30,12 @@ export function setupCommand(cli: Cli, program: Command): Command {
     .option("--private-address <ip>", "address at which the servers of a cluster reach this one")
     .option(
       "--join <file>",
-      "join the cluster whose `portal token create --join` is in this file; - reads standard input",
+      "join the cluster with the token in this file, from `portal token create --join`; - reads standard input",
     )
     .option("--replace <name>", "with --join, take the place of this dead server")
     .option(
       "--backup <location>",
-      "back up every hour to s3://bucket/prefix or a directory, or off",
+      "back up every hour to s3://bucket/prefix or a directory; `off` disables backups",
     )
     .option("--restore <location>", "turn this empty server into the one that was backed up there")
     .option("--to <time|id>", "with --restore, use the last backup up to this time, or this backup")

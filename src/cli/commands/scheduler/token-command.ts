@@ -16,6 +16,7 @@ export function tokenCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "create [app]",
+    arguments: { app: "app that the token may deploy; required without --all-apps or --join" },
     summary: "Create a deploy token for one app, and print it",
     examples: [
       "portal token create shop --address server.example.com",
@@ -31,7 +32,10 @@ export function tokenCommand(cli: Cli, program: Command): Command {
       "lifetime, such as 12h or 90d (default: unlimited, or 1h with --join)",
       lifetime,
     )
-    .option("--address <host[:port]>", "where the token's user reaches Transfer's deploy port");
+    .option(
+      "--address <host[:port]>",
+      "address to put in the token, at which laptops and CI reach Transfer's deploy port",
+    );
   clientCommand(cli, group, {
     usage: "list",
     summary: "List the deploy tokens",
@@ -41,6 +45,7 @@ export function tokenCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "revoke <id>",
+    arguments: { id: "ID of a token, as in `portal token list`" },
     summary: "Revoke a deploy token",
     examples: ["portal token revoke 3f9c2a7be410"],
     load: async () => (await actions()).revoke,
@@ -60,8 +65,15 @@ function lifetime(text: string): number {
 export function loginCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {
     usage: "login [token]",
+    arguments: {
+      token:
+        "the line that `portal token create` prints (default: read from a prompt or standard input)",
+    },
     summary: "Save a deploy token for the app and worker commands",
-    details: "Without an argument, it prompts for the token or reads it from standard input.",
+    details: [
+      "Checks the token with its server, and saves it in ~/.config/portal/token, replacing any earlier one. If XDG_CONFIG_HOME is set, or else APPDATA as on Windows, the file is portal/token in that directory.",
+      "A command uses the first of --endpoints, PORTAL_TOKEN, PORTAL_ENDPOINTS and the saved token. It ignores the saved token if it has credentials for a store, such as --user.",
+    ].join("\n\n"),
     examples: ["portal login"],
     load: async () => (await actions()).login,
   });
@@ -71,6 +83,7 @@ export function logoutCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {
     usage: "logout",
     summary: "Remove the saved deploy token",
+    details: "The token stays valid until it expires or `portal token revoke` revokes it.",
     examples: ["portal logout"],
     load: async () => (await actions()).logout,
   });

@@ -3,9 +3,12 @@
 
 import { type Command, Option } from "commander";
 import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
-import { addSpecFlags, duration, list as names, pairs } from "../../worker/spec-flags.ts";
+import { addSpecFlags, duration, list as names, pairs } from "../../worker/add-spec-flags.ts";
 import { addLogFlags } from "./log-flags.ts";
 
+const nameHelp = "name of a worker, as in `portal worker list`";
+const instanceHelp = "one instance, as in `portal worker show` (default: all)";
+const settingHelp = "environment variable or field of the specification to set";
 const unsetHelp = "remove environment variables, or reset fields to their defaults";
 
 const secretFileOption = [
@@ -31,27 +34,39 @@ export function workerCommand(cli: Cli, program: Command): Command {
       "portal worker logs demo --follow",
     ],
   });
+  group.commandsGroup("Deployment commands:");
   deployCommand(cli, group);
   addCreateCommands(cli, group);
   importCommand(cli, group);
+  setCommand(cli, group);
+  group.commandsGroup("Inspection commands:");
   addReadCommands(cli, group);
   addObserveCommands(cli, group);
-  setCommand(cli, group);
+  group.commandsGroup("Control commands:");
   addLifecycleCommands(cli, group);
   addOperationCommands(cli, group);
   execCommand(cli, group);
+  group.commandsGroup("Maintenance commands:");
   pruneCommand(cli, group);
   dataCommand(cli, group);
   webhookCommand(cli, group);
+  schemaCommand(cli, group);
   return group;
 }
 
 function deployCommand(cli: Cli, group: Command): void {
   const command = clientCommand(cli, group, {
-    usage: "deploy <name> <directory|archive|url> [KEY=VALUE...] [-- <command> [arguments...]]",
+    usage: "deploy <name> <directory|archive|url> [KEY=VALUE...] [-- command...]",
+    arguments: {
+      name: "worker to create or update",
+      "directory|archive|url":
+        "the code: a local directory, a .tar or .tar.gz archive, or the URL of an archive",
+      "KEY=VALUE": settingHelp,
+      command: "program to run, with its arguments; required for a new worker",
+    },
     summary: "Ship code to the agents and run it, rolling back if it fails",
     details:
-      "Creates the worker, or changes it as `portal worker set` does. Waits for the result, and exits with status 1 if the new code fails. A directory is packed without .git and kept in the store, up to 512 MiB. Only its changed parts are uploaded. Agents download a URL themselves.",
+      "Creates the worker, or changes it as `portal worker set` does, so the defaults below apply only to a new worker. Waits for the result, and exits with status 1 if the new code fails. A directory is packed without .git and kept in the store, up to 512 MiB. Only its changed parts are uploaded. Agents download a URL themselves.",
     examples: [
       "portal worker deploy web ./app --count 3 --port 8080 --check /health -- node server.js",
       "portal worker deploy web ./app --exclude .env --exclude '*.log'",
@@ -59,7 +74,7 @@ function deployCommand(cli: Cli, group: Command): void {
     ],
     load: async () => (await import("../../worker/deploy-action.ts")).deploy,
   })
-    .option("--sha256 <checksum>", "checksum of the archive; required for a URL")
+    .option("--sha256 <checksum>", "SHA-256 checksum of the archive; required for a URL")
     .option(
       "--exclude <pattern>",
       "omit matching files from this and later deploys, e.g. '*.log' or /test",
@@ -85,6 +100,7 @@ function deployCommand(cli: Cli, group: Command): void {
 function pruneCommand(cli: Cli, group: Command): void {
   clientCommand(cli, group, {
     usage: "prune [names...]",
+    arguments: { names: "workers whose earlier code is deleted too" },
     summary: "Delete unused code and imported secrets from the store now",
     details:
       "The named workers also lose their earlier generations with other code, except the last one that succeeded. You cannot roll back to those afterwards.",
@@ -95,7 +111,11 @@ function pruneCommand(cli: Cli, group: Command): void {
 
 function addCreateCommands(cli: Cli, group: Command): void {
   const create = clientCommand(cli, group, {
-    usage: "create <name> -- <command> [arguments...]",
+    usage: "create <name> -- command...",
+    arguments: {
+      name: "name of the new worker: up to 63 letters, digits, '.', '-' and '_'",
+      command: "program to run, with its arguments",
+    },
     summary: "Create a worker that keeps a command running",
     details:
       "Creating an identical worker again has no effect. For settings that have no flag, write a file and use `portal worker apply`.",
@@ -111,7 +131,8 @@ function addCreateCommands(cli: Cli, group: Command): void {
   withWait(
     clientCommand(cli, group, {
       usage: "apply <file>",
-      summary: "Create or update workers from a JSON or YAML file (- for standard input)",
+      arguments: { file: "worker file, or - for standard input" },
+      summary: "Create or update workers from a JSON or YAML file",
       details:
         "The file holds one worker, a list of workers or several YAML documents, with the fields of POST /manage/create. A worker without a count keeps its current count. Files from other supervisors are handled as by `portal worker import --replace`.",
       examples: [
@@ -128,6 +149,7 @@ function addCreateCommands(cli: Cli, group: Command): void {
 function importCommand(cli: Cli, group: Command): void {
   const command = clientCommand(cli, group, {
     usage: "import <file>...",
+    arguments: { file: "another supervisor's configuration, such as ecosystem.config.js" },
     summary: "Create workers from pm2, supervisord, systemd or Compose files, or a Procfile",
     details:
       "Prints the workers that it created and every setting that it could not convert. A pm2 file written in JavaScript is executed, even with --dry-run.",
@@ -156,7 +178,12 @@ function importCommand(cli: Cli, group: Command): void {
 
 function setCommand(cli: Cli, group: Command): void {
   const command = clientCommand(cli, group, {
-    usage: "set <name> [KEY=VALUE...] [-- <command> [arguments...]]",
+    usage: "set <name> [KEY=VALUE...] [-- command...]",
+    arguments: {
+      name: nameHelp,
+      "KEY=VALUE": settingHelp,
+      command: "program and arguments that replace the current ones",
+    },
     summary: "Change a worker's environment, command, count or limits",
     details:
       "Other settings stay unchanged. KEY is an environment variable unless it names a field of the worker's specification, such as count or stop.timeoutMs.",
@@ -179,7 +206,12 @@ function setCommand(cli: Cli, group: Command): void {
 
 function execCommand(cli: Cli, group: Command): void {
   clientCommand(cli, group, {
-    usage: "exec <name>[/<instance>] [-- <command> [arguments...]]",
+    usage: "exec <name>[/<instance>] [-- command...]",
+    arguments: {
+      name: nameHelp,
+      instance: "number of the instance whose environment the command gets (default: 0)",
+      command: "program to run, with its arguments (default: a shell)",
+    },
     summary: "Run a one-off command with a worker's environment, secrets, directory and user",
     details:
       "Runs on an agent if the worker has deployed code or is isolated, or if you use a deploy token. Otherwise runs on this machine. Without a command, starts a shell. Exits with the command's exit code.",
@@ -208,18 +240,21 @@ function addReadCommands(cli: Cli, group: Command): void {
   });
   clientCommand(cli, group, {
     usage: "show <name>",
+    arguments: { name: nameHelp },
     summary: "Show a worker, its instances and any problems",
     examples: ["portal worker show demo"],
     load: async () => (await import("../../worker/worker-actions.ts")).show,
   });
   clientCommand(cli, group, {
     usage: "why <name>",
+    arguments: { name: nameHelp },
     summary: "Explain why a worker is not in its desired state",
     examples: ["portal worker why demo"],
     load: async () => (await import("../../worker/worker-actions.ts")).why,
   });
   clientCommand(cli, group, {
     usage: "history <name>",
+    arguments: { name: nameHelp },
     summary: "Show a worker's earlier generations",
     examples: ["portal worker history demo"],
     load: async () => (await import("../../worker/worker-actions.ts")).history,
@@ -230,17 +265,12 @@ function addReadCommands(cli: Cli, group: Command): void {
     examples: ["portal worker jobs"],
     load: async () => (await import("../../worker/worker-actions.ts")).jobs,
   });
-  clientCommand(cli, group, {
-    usage: "schema <kind>",
-    summary: "Print the JSON schema of a kind of scheduler record",
-    examples: ["portal worker schema workers", "portal worker schema claims"],
-    load: async () => (await import("../../worker/worker-actions.ts")).schema,
-  });
 }
 
 function addObserveCommands(cli: Cli, group: Command): void {
   const logs = clientCommand(cli, group, {
     usage: "logs <name>[/<instance>]",
+    arguments: { name: nameHelp, instance: instanceHelp },
     summary: "Show the output of a worker's instances, merged in time order",
     examples: [
       "portal worker logs demo --follow",
@@ -259,6 +289,7 @@ function addObserveCommands(cli: Cli, group: Command): void {
     .option("--list", "list the available logs, including those of past instances");
   clientCommand(cli, group, {
     usage: "usage <name>",
+    arguments: { name: nameHelp },
     summary: "Show a worker's CPU and memory usage over the last hour",
     examples: ["portal worker usage demo", "portal worker usage demo --day -w json"],
     load: async () => (await import("../../worker/observe-actions.ts")).workerUsage,
@@ -269,6 +300,7 @@ function addLifecycleCommands(cli: Cli, group: Command): void {
   withWait(
     clientCommand(cli, group, {
       usage: "scale <name> <count>",
+      arguments: { name: nameHelp, count: "number of instances to run, from 0 to 10000" },
       summary: "Change the number of instances",
       examples: ["portal worker scale demo 5"],
       load: async () => (await import("../../worker/worker-actions.ts")).scale,
@@ -277,6 +309,7 @@ function addLifecycleCommands(cli: Cli, group: Command): void {
   withWait(
     clientCommand(cli, group, {
       usage: "restart <name>[/<instance>]",
+      arguments: { name: nameHelp, instance: instanceHelp },
       summary: "Restart all instances one at a time, or a single instance",
       examples: ["portal worker restart demo", "portal worker restart demo/2"],
       load: async () => (await import("../../worker/worker-actions.ts")).restart,
@@ -285,6 +318,7 @@ function addLifecycleCommands(cli: Cli, group: Command): void {
   withWait(
     clientCommand(cli, group, {
       usage: "stop <name>...",
+      arguments: { name: nameHelp },
       summary: "Stop all instances but keep the worker",
       details: "Workers that are stopped together stop before the workers that they depend on.",
       examples: ["portal worker stop demo", "portal worker stop web database"],
@@ -294,6 +328,7 @@ function addLifecycleCommands(cli: Cli, group: Command): void {
   withWait(
     clientCommand(cli, group, {
       usage: "start <name>...",
+      arguments: { name: nameHelp },
       summary: "Start a stopped worker",
       examples: ["portal worker start demo"],
       load: async () => (await import("../../worker/worker-actions.ts")).start,
@@ -302,6 +337,10 @@ function addLifecycleCommands(cli: Cli, group: Command): void {
   withWait(
     clientCommand(cli, group, {
       usage: "roll-back <name> [generation]",
+      arguments: {
+        name: nameHelp,
+        generation: "number of a generation, as in `portal worker history`",
+      },
       summary: "Roll a worker back to an earlier generation",
       details:
         "Without a generation, deployed code returns to the previous code and keeps the current secrets. A named generation is restored with its secrets.",
@@ -313,6 +352,7 @@ function addLifecycleCommands(cli: Cli, group: Command): void {
   withWait(
     clientCommand(cli, group, {
       usage: "delete <name>...",
+      arguments: { name: nameHelp },
       summary: "Stop all instances and delete the worker",
       examples: ["portal worker delete demo"],
       aliases: ["rm"],
@@ -325,6 +365,7 @@ function addOperationCommands(cli: Cli, group: Command): void {
   withWait(
     clientCommand(cli, group, {
       usage: "run <name>",
+      arguments: { name: nameHelp },
       summary: "Start a run of a scheduled worker now",
       details: "The run follows schedule.overlap, and does not shift the regular runs.",
       examples: ["portal worker run report --wait"],
@@ -333,9 +374,14 @@ function addOperationCommands(cli: Cli, group: Command): void {
   );
   clientCommand(cli, group, {
     usage: "signal <name>[/<instance>] <signal>",
+    arguments: {
+      name: nameHelp,
+      instance: instanceHelp,
+      signal: "name of the signal, such as HUP or SIGUSR2",
+    },
     summary: "Send a signal to a worker or to one of its instances",
     details:
-      "The signal reaches each instance's program, or all processes of a cluster. Exits with status 1 if an instance did not receive it.",
+      "The signal reaches each instance's program, or all its processes in Node.js cluster mode. Exits with status 1 if an instance did not receive it.",
     examples: ["portal worker signal demo HUP", "portal worker signal demo/0 SIGUSR2"],
     load: async () => (await import("../../worker/operation-actions.ts")).signal,
   });
@@ -344,9 +390,14 @@ function addOperationCommands(cli: Cli, group: Command): void {
 function dataCommand(cli: Cli, group: Command): void {
   clientCommand(cli, group, {
     usage: "data [list|move|forget|delete] [name] [agent]",
+    arguments: {
+      "list|move|forget|delete": "what to do with the kept data (default: list)",
+      name: "worker that owns the data; required except for `list`",
+      agent: "destination of `move`",
+    },
     summary: "List, move or delete the directories that workers keep with --keep",
     details:
-      "The worker must be stopped or deleted for a change. move pins it to another agent, and forget unpins it; neither copies or deletes files. delete removes the files permanently.",
+      "A change requires a stopped or deleted worker. `move` pins the worker to another agent, and `forget` unpins it. Neither copies or deletes files. `delete` removes the files permanently.",
     examples: [
       "portal worker data",
       "portal worker data move web two",
@@ -359,8 +410,9 @@ function dataCommand(cli: Cli, group: Command): void {
 function webhookCommand(cli: Cli, group: Command): void {
   clientCommand(cli, group, {
     usage: "webhook [url]",
+    arguments: { url: "HTTP or HTTPS address that receives each alert in a POST request" },
     summary: "Send failures, rollbacks and missed runs of all workers to a URL",
-    details: "Without a URL, shows the present webhook and the state of its deliveries.",
+    details: "Without a URL, shows the current webhook and the state of its deliveries.",
     examples: [
       "portal worker webhook https://hooks.example.com/portal --test",
       "portal worker webhook",
@@ -369,6 +421,18 @@ function webhookCommand(cli: Cli, group: Command): void {
   })
     .option("--test", "queue a test alert")
     .option("--off", "remove the webhook and discard its queued alerts");
+}
+
+function schemaCommand(cli: Cli, group: Command): void {
+  clientCommand(cli, group, {
+    usage: "schema <kind>",
+    arguments: {
+      kind: "kind of record, such as workers, agents or events; an unknown kind lists them all",
+    },
+    summary: "Print the JSON schema of a kind of scheduler record",
+    examples: ["portal worker schema workers", "portal worker schema claims"],
+    load: async () => (await import("../../worker/worker-actions.ts")).schema,
+  });
 }
 
 export function withWait(command: Command): Command {

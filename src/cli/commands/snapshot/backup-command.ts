@@ -4,6 +4,8 @@ import type { Command } from "commander";
 import type { StorageFlags } from "../../../operations/backup/storages.ts";
 import { type Cli, clientCommand } from "../../context/command-run.ts";
 
+const sourceHelp =
+  "directory or s3://bucket/prefix with backups, or the files of a full backup and its increments";
 const tempDirFlag = [
   "--temp-dir <dir>",
   "directory for restore tests, and for a backup on its way to or from S3 (default: TMPDIR, or else the working directory)",
@@ -12,7 +14,11 @@ const tempDirFlag = [
 export function backupCommand(cli: Cli, program: Command): Command {
   const group = clientCommand(cli, program, {
     usage: "backup <dir|s3-url|file>",
-    summary: "Take a full or incremental backup",
+    arguments: {
+      "dir|s3-url|file":
+        "directory or s3://bucket/prefix that holds the backups, or the file to write with --since",
+    },
+    summary: "Take a full or incremental backup of the store",
     details: [
       "Given a directory, takes a full backup if there is none yet, and otherwise an increment with the changes since the last backup. Run it from a timer or with --every. With --since, takes an increment that follows the given backup or revision.",
       "Pass every member in --endpoints. The command reads from one, compares the data with a majority's, and moves to another if that member fails or differs. It starts a new chain if the cluster contradicts the old one.",
@@ -61,6 +67,9 @@ export function backupCommand(cli: Cli, program: Command): Command {
     .option(...tempDirFlag);
   clientCommand<StorageFlags>(cli, group, {
     usage: "full <file|dir|s3-url>",
+    arguments: {
+      "file|dir|s3-url": "file to write, or a directory or s3://bucket/prefix to write it in",
+    },
     summary: "Take a full backup",
     details:
       "Equivalent to `portal snapshot save`. In a directory, the file is named after its revision.",
@@ -73,6 +82,7 @@ export function backupCommand(cli: Cli, program: Command): Command {
   }).option(...tempDirFlag);
   clientCommand<StorageFlags>(cli, group, {
     usage: "verify <dir|s3-url|file...>",
+    arguments: { "dir|s3-url|file": sourceHelp },
     summary: "Check backups, and show which revisions they can restore",
     details:
       "Reads every file completely, and checks its hash, its pages or block checksums, and that the increments form a chain without gaps.",
@@ -85,6 +95,7 @@ export function backupCommand(cli: Cli, program: Command): Command {
   }).option(...tempDirFlag);
   clientCommand<StorageFlags>(cli, group, {
     usage: "test-restore <dir|s3-url|file...>",
+    arguments: { "dir|s3-url|file": sourceHelp },
     summary: "Restore the latest backup into temporary space, and check the result",
     examples: ["portal backup test-restore ./backups"],
     action: async (run, args, flags) =>

@@ -8,6 +8,10 @@ import { addRestoreFlags } from "./snapshot-command.ts";
 export function restoreCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "restore <dir|s3-url|file...>",
+    arguments: {
+      "dir|s3-url|file":
+        "directory or s3://bucket/prefix with backups, or the files of a full backup and its increments",
+    },
     summary: "Create a data directory from backups, at any revision",
     details: [
       "Finds and verifies the full backup and the increments that lead to the requested revision. Then creates the data",

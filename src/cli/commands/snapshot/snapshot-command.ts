@@ -4,6 +4,8 @@ import { type Command, Option } from "commander";
 import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 import { integerOption } from "../../text/parse-number.ts";
 
+const sourceHelp = "a snapshot, an archive from --archive, or a stopped member's data directory";
+
 export function snapshotCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "snapshot",
@@ -12,6 +14,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
   });
   const save = clientCommand(cli, group, {
     usage: "save <file>",
+    arguments: { file: "path of the snapshot to write" },
     summary: "Save a snapshot of one member to a file",
     details:
       "The snapshot is written to <file>.part, and renamed once it is complete, synced to disk and verified against its SHA-256.",
@@ -31,6 +34,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
     .option("--for-etcd", "with --data-dir, save a file that etcd 3.5 and 3.6 can start from too");
   const status = clientCommand(cli, group, {
     usage: "status <file|data-dir>",
+    arguments: { "file|data-dir": sourceHelp },
     summary: "Show the hash, revision and size of a snapshot or a stopped member's data",
     details:
       "The hash covers all records and matches the one that etcdutl prints. For an archive, it is the start of the file's SHA-256.",
@@ -39,6 +43,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
   });
   const verify = clientCommand(cli, group, {
     usage: "verify <file|data-dir>",
+    arguments: { "file|data-dir": sourceHelp },
     summary: "Verify a snapshot's hash and every page and row",
     details: [
       "In addition to the checks of `status`, verifies that revisions ascend, that each key's versions are consecutive, and that",
@@ -56,6 +61,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
 function addSalvage(cli: Cli, group: Command): void {
   clientCommand(cli, group, {
     usage: "salvage <file>",
+    arguments: { file: "path of the snapshot to write" },
     summary: "Save everything that is sound in a damaged data directory as a snapshot",
     details: [
       "Reads a stopped member's directory without changing it, and fills gaps from the WAL and from backups.",
@@ -87,6 +93,7 @@ function addSourceLogFlags(command: Command, walDirFlag: string): void {
 function addRestore(cli: Cli, group: Command): Command {
   const command = clientCommand(cli, group, {
     usage: "restore <file|data-dir>",
+    arguments: { "file|data-dir": sourceHelp },
     summary: "Create a data directory from a snapshot or a stopped member's data",
     details: [
       "The restored member belongs to a new cluster, whose members are listed in --initial-cluster. Restore each of them from",
@@ -120,32 +127,33 @@ function addRestore(cli: Cli, group: Command): Command {
  * Adds the flags that describe the restored member. Both `snapshot restore` and `restore` use them.
  */
 export function addRestoreFlags(command: Command): Command {
-  return (
-    command
-      .option("--data-dir <dir>", "data directory to create (default: <name>.etcd)")
-      .option("--wal-dir <dir>", "WAL directory to create (default: inside the data directory)")
-      .option("--name <name>", "this member's name", "default")
-      .option(
-        "--initial-cluster <list>",
-        "all members, as name=url,name=url (default: only this member)",
-      )
-      .option("--initial-cluster-token <text>", "unique token for the new cluster", "etcd-cluster")
-      .option(
-        "--initial-advertise-peer-urls <urls>",
-        "peer URLs at which the other members reach this member",
-        "http://localhost:2380",
-      )
-      .option(
-        "--bump-revision <number>",
-        "increase the revision by this amount, so that clients never see it decrease",
-        integerOption("bump-revision"),
-        0,
-      )
-      .option("--mark-compacted", "mark all history as compacted (required with --bump-revision)")
-      .option("--skip-if-restored", "succeed if this command has already created the directory")
-      .option("--skip-space-check", "restore even if the disk seems too small")
-      // This flag is accepted for etcdutl compatibility and ignored, because Portal does not
-      // memory-map the database.
-      .addOption(new Option("--initial-memory-map-size <bytes>").hideHelp())
-  );
+  return command
+    .option("--data-dir <dir>", "data directory to create (default: <name>.etcd)")
+    .option("--wal-dir <dir>", "WAL directory to create (default: inside the data directory)")
+    .option("--name <name>", "this member's name", "default")
+    .option(
+      "--initial-cluster <list>",
+      "all members, as name=url,name=url (default: only this member)",
+    )
+    .option("--initial-cluster-token <text>", "unique token for the new cluster", "etcd-cluster")
+    .option(
+      "--initial-advertise-peer-urls <urls>",
+      "peer URLs at which the other members reach this member",
+      "http://localhost:2380",
+    )
+    .option(
+      "--bump-revision <number>",
+      "increase the revision by this amount, so that clients never see it decrease",
+      integerOption("bump-revision"),
+      0,
+    )
+    .option("--mark-compacted", "mark all history as compacted (required with --bump-revision)")
+    .option("--skip-if-restored", "succeed if this command has already created the directory")
+    .option("--skip-space-check", "restore even if the disk seems too small")
+    .addOption(
+      new Option(
+        "--initial-memory-map-size <bytes>",
+        "accepted for etcdutl scripts and ignored, because Portal does not memory-map the database",
+      ).hideHelp(),
+    );
 }
