@@ -64,6 +64,13 @@ test.each([
   expect(out() + err()).toBe("OK\n");
 });
 
+test("make-mirror uses TLS for a destination without a scheme if it is asked to", async () => {
+  const { host } = new URL(server.clientUrls[0] as string);
+  const mirror = () => run("make-mirror", host, "--dest-insecure-transport=false");
+  // Only a TLS handshake can find that the certificate is not trusted.
+  await expect.poll(mirror).toMatch(/^Error: .*certificate/);
+});
+
 test("names the subject of a --cacert that did not sign the server's certificate", async () => {
   const other = saved("other.pem", (await TestAuthority.create("other")).cert);
   await expect.poll(() => put(`--cacert=${other}`)).toMatch(/other\.pem is not .*"CN=other"/);

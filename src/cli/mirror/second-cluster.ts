@@ -49,7 +49,7 @@ export function secondClusterRun(
     certFile: text("Cert"),
     keyFile: text("Key"),
     insecureSkipTlsVerify: false,
-    requiresTls: false,
+    requiresTls: flags[`${prefix}InsecureTransport`] === false,
     flagNames: {
       endpoints: prefix === "from" ? "--from" : "the destination's address",
       user: `--${prefix}-user`,

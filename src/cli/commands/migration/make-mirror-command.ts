@@ -42,8 +42,9 @@ export function makeMirrorCommand(cli: Cli, program: Command): Command {
     .addOption(
       new Option(
         "--dest-insecure-transport",
-        "accepted for etcdctl scripts and ignored, even if false; a certificate or an https:// URL enables TLS",
+        "use TLS only for an https destination or with a TLS flag (default: true)",
       ).hideHelp(),
-    );
+    )
+    .option("--no-dest-insecure-transport", "always use TLS for the destination");
   return addAccessFlags(command, "dest", "destination");
 }
