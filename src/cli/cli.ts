@@ -1,7 +1,7 @@
 // Runs one `portal` command line, for client commands and help. Every failure is printed as "Error:
 // ...", followed by "Hint: ..." if there is a remedy.
 
-import { CommanderError } from "commander";
+import { type Command, CommanderError } from "commander";
 import { OperationError } from "../base/operation-error.ts";
 import { escapeControls } from "../base/text/escape-controls.ts";
 import type { LogOutputs } from "../io/log/log-outputs.ts";
@@ -76,6 +76,8 @@ async function runIn(cli: Cli): Promise<number> {
     const program = await mainCommand(cli);
     if (argv.length === 0) {
       program.outputHelp();
+    } else if (argv[0] === "help") {
+      findCommand(program, argv.slice(1)).outputHelp();
     } else {
       await program.parseAsync(normalizeArguments(argv, program), { from: "user" });
     }
@@ -83,6 +85,12 @@ async function runIn(cli: Cli): Promise<number> {
   } catch (error) {
     return report(cli, error);
   }
+}
+
+/** Returns the deepest command that `words` name. Commander's own `help` reads only the first word. */
+function findCommand(parent: Command, [name = "", ...rest]: readonly string[]): Command {
+  const child = parent.commands.find((it) => it.name() === name || it.aliases().includes(name));
+  return child ? findCommand(child, rest) : parent;
 }
 
 /**

@@ -54,6 +54,12 @@ test("the help says what Portal does, and lists the commands by task before the 
   for (const argv of [[], ["help"], ["-h"]]) expect(await outputOf(...argv)).toBe(help);
 });
 
+test("help follows its arguments to a subcommand, and runs nothing", async () => {
+  const help = await outputOf("worker", "delete", "--help");
+  expect(await outputOf("help", "worker", "delete")).toBe(help);
+  expect(await outputOf("help", "worker", "delete", "web")).toBe(help);
+});
+
 test("every command in a list of more than ten has a group", async () => {
   const lists = (await allHelp()).commands.map((parent) =>
     parent.createHelp().visibleCommands(parent),

@@ -56,7 +56,10 @@ export async function mainCommand(cli: Cli): Promise<Command> {
   program.addHelpCommand(
     new Command("help")
       .description("Show help for a command")
-      .argument("[command]", "top-level command to explain (default: list all commands)")
+      .argument(
+        "[command...]",
+        "command to explain, such as `worker deploy` (default: list all commands)",
+      )
       .helpOption(false),
   );
   addGlobalFlags(program, { hidden: false });

@@ -30,7 +30,7 @@ export const logFlags = {
   keyLevels: number(
     "log-key-levels",
     2,
-    "Number of a key's levels that the line of a slow request shows. The last part of a key is never shown.",
+    "Number of a key's levels that the line of a slow request shows. The text after the key's last separator is never shown.",
   ),
   logger: choice("logger", ["zap"], "Logger whose output format to use. Only zap is supported."),
 };
