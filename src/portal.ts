@@ -12,6 +12,7 @@ import { ConfigError } from "./store/config/config-error.ts";
 import type { FlagName } from "./store/config/flags/flag-table.ts";
 import type { RunningServer } from "./store/server/start-server.ts";
 
+/** The storage, address and server flags of `Portal.start`. */
 export interface PortalOptions {
   /** Directory that holds the data. The default is "./portal-data". */
   readonly dataDir?: string;
@@ -154,6 +155,7 @@ export class Portal implements AsyncDisposable {
     return this.#closing;
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -15,8 +15,11 @@ import { invalidArgument } from "../client/errors.ts";
 import type { KeyspaceClient } from "../client/keyspace-client.ts";
 import { ExpiringKeys, type Item, isReplyLost } from "./expiring-keys.ts";
 
+/** The state of one key's current rate limit window. */
 export interface RateLimitWindow {
+  /** The number of hits that all processes have counted in this window. */
   readonly totalHits: number;
+  /** When the window ends and the count starts again. */
   readonly resetTime: Date;
 }
 
@@ -47,16 +50,24 @@ export class PortalRateLimitStore {
       throw invalidArgument('Cannot create the store: pass a name, as in (client, "login")');
   }
 
-  init(options: { readonly windowMs: number }): void {
+  /** Receives the limiter's settings. express-rate-limit calls it when the limiter is created. */
+  init(options: {
+    /** The length of a window, which starts with a key's first hit. */
+    readonly windowMs: number;
+  }): void {
     this.#windowMs = Number(options.windowMs);
   }
 
+  /** Reads a key's window without counting a hit. Resolves to undefined if it has none. */
   async get(key: string): Promise<RateLimitWindow | undefined> {
     const item = await this.#keys.get(String(key));
     return item && windowOf(item);
   }
 
-  /** A key of another type, such as a numeric user ID, is converted to a string. */
+  /**
+   * Counts a hit and resolves to its window. A key of another type, such as a numeric user ID, is
+   * converted to a string.
+   */
   async increment(key: string): Promise<RateLimitWindow> {
     const count = (item: Item | undefined) =>
       item ? add(item, 1) : { value: "1", expiresAtMs: Date.now() + this.#windowMs };
@@ -73,7 +84,7 @@ export class PortalRateLimitStore {
     return windowOf(item);
   }
 
-  /** Does nothing if the window has ended or has no hits. */
+  /** Takes back one hit. Does nothing if the window has ended or has no hits. */
   async decrement(key: string): Promise<void> {
     const uncount = (item: Item | undefined) => item && add(item, -1);
     await this.#keys.update(String(key), this.#windowMs, uncount).catch((error) => {
@@ -81,10 +92,12 @@ export class PortalRateLimitStore {
     });
   }
 
+  /** Deletes a key's count, so that its next hit starts a new window. */
   async resetKey(key: string): Promise<void> {
     await this.#keys.delete(String(key));
   }
 
+  /** Deletes the counts of all keys of this limiter. */
   resetAll(): Promise<void> {
     return this.#keys.clear();
   }

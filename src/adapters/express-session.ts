@@ -16,6 +16,7 @@ import type { KeyspaceClient } from "../client/keyspace-client.ts";
 import { deleteKey } from "../client/kv/update.ts";
 import { adapterRules, ExpiringKeys, type Item } from "./expiring-keys.ts";
 
+/** Controls when the sessions of `createSessionStore` expire. */
 export interface SessionStoreOptions {
   /** How long an idle session lives if its cookie has no `maxAge`. Defaults to one day. */
   readonly ttlMs?: number;
@@ -25,14 +26,30 @@ export interface SessionStoreOptions {
 
 /** The methods that express-session's `Store` leaves optional. */
 export interface SessionStoreMethods<Session> {
-  all(callback: (error: unknown, sessions?: (Session & { id: string })[]) => void): void;
+  /** Reads every session that has not expired. */
+  all(
+    callback: (
+      error: unknown,
+      sessions?: (Session & {
+        /** The ID under which the session is stored. */
+        id: string;
+      })[],
+    ) => void,
+  ): void;
+  /** Counts the sessions that have not expired, which requires reading all of them. */
   length(callback: (error: unknown, length?: number) => void): void;
+  /** Deletes every session. */
   clear(callback?: (error?: unknown) => void): void;
+  /**
+   * Extends a session and updates only its cookie. It writes nothing while the stored expiry
+   * suffices.
+   */
   touch(id: string, session: Session, callback?: (error?: unknown) => void): void;
 }
 
 /** The part of express-session's `Store` class that Portal's store builds on. */
 export interface BaseSessionStore<Session> {
+  /** Turns stored data into the session object of a request. */
   createSession(request: never, session: Session): object;
 }
 
@@ -52,7 +69,10 @@ const graceMs = 600_000;
  * ```
  */
 export function createSessionStore<Store, Session>(
-  module: { readonly Store: abstract new () => Store & BaseSessionStore<Session> },
+  module: {
+    /** The base class of session stores, which express-session exports. */
+    readonly Store: abstract new () => Store & BaseSessionStore<Session>;
+  },
   client: KeyspaceClient,
   options: SessionStoreOptions = {},
 ): SessionStoreMethods<Session> & Store {

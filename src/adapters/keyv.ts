@@ -17,7 +17,10 @@ import { ExpiringKeys, mapInGroups } from "./expiring-keys.ts";
  */
 export class KeyvPortal {
   /** Keyv 5 offers `iterator` only for the dialects that it knows. */
-  readonly opts = { dialect: "etcd" };
+  readonly opts = {
+    /** Always "etcd". */
+    dialect: "etcd",
+  };
   /** Keyv sets this to its own namespace. */
   namespace: string | undefined = undefined;
   readonly #keys: ExpiringKeys;
@@ -41,32 +44,50 @@ export class KeyvPortal {
     return this;
   }
 
+  /**
+   * Reads the text that Keyv stored. Resolves to undefined if the key is missing or has expired.
+   */
   async get<Value>(key: string): Promise<Value | undefined> {
     return (await this.#keys.get(this.#prefix + key))?.value.toString() as Value | undefined;
   }
 
+  /** Calls `get` for each key, and returns the results in the same order. */
   getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
     return mapInGroups(keys, (key) => this.get<Value>(key));
   }
 
+  /** Resolves to true if the key exists and has not expired. */
   async has(key: string): Promise<boolean> {
     return (await this.#keys.get(this.#prefix + key)) !== undefined;
   }
 
+  /** Calls `has` for each key, and returns the results in the same order. */
   hasMany(keys: string[]): Promise<boolean[]> {
     return mapInGroups(keys, (key) => this.has(key));
   }
 
+  /** Stores a serialized value and resolves to true. Without `ttlMs`, the entry does not expire. */
   async set(key: string, value: string, ttlMs?: number): Promise<boolean> {
     await this.#keys.set(this.#prefix + key, value, ttlMs ?? Number.POSITIVE_INFINITY);
     return true;
   }
 
-  // biome-ignore lint/suspicious/noExplicitAny: Keyv 5 declares void, but returns this array of booleans
-  setMany(entries: { key: string; value: string; ttl?: number }[]): Promise<any> {
+  /** Calls `set` for each entry. The entries are not written atomically. */
+  setMany(
+    entries: {
+      /** The key within the namespace. */
+      key: string;
+      /** The value, already serialized. */
+      value: string;
+      /** The time to live in milliseconds. By default, the entry does not expire. */
+      ttl?: number;
+    }[],
+    // biome-ignore lint/suspicious/noExplicitAny: Keyv 5 declares void, but returns this array of booleans
+  ): Promise<any> {
     return mapInGroups(entries, ({ key, value, ttl }) => this.set(key, value, ttl));
   }
 
+  /** Deletes an entry. Resolves to true if it existed. */
   delete(key: string): Promise<boolean> {
     return this.#keys.delete(this.#prefix + key);
   }
@@ -77,13 +98,17 @@ export class KeyvPortal {
     return this.#isKeyv6 ? (existed as never) : existed.every(Boolean);
   }
 
-  /** Rejects if several namespaces share this adapter, because Keyv does not say which to clear. */
+  /**
+   * Deletes the namespace's entries. Rejects if several namespaces share this adapter, because Keyv
+   * does not say which to clear.
+   */
   async clear(): Promise<void> {
     if ([...this.#earlierNamespaces].some((earlier) => earlier !== this.namespace))
       throw invalidArgument("Cannot clear a KeyvPortal that namespaces share: create one for each");
     await this.#keys.clear(this.#prefix);
   }
 
+  /** Yields the key and the serialized value of every entry in the namespace. */
   async *iterator(): AsyncGenerator<[string, string], void> {
     for await (const [key, value] of this.#keys.entries(this.#prefix)) yield [key, String(value)];
   }

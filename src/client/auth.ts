@@ -12,6 +12,7 @@ import type { Caller } from "./connection/caller.ts";
 import { type KeySelector, toWireRange, type WireRange } from "./kv/key-range.ts";
 import { headerOf, type ResponseHeader } from "./kv/results.ts";
 
+/** The access that a permission grants to its keys. */
 export type PermissionType = "read" | "write" | "readwrite";
 
 /**
@@ -19,33 +20,49 @@ export type PermissionType = "read" | "write" | "readwrite";
  * byte extends the range to the end of the key space.
  */
 export interface Permission extends WireRange {
+  /** The access that a permission grants to its keys. */
   readonly type: PermissionType;
 }
 
+/** The result of `Auth.status`. */
 export interface AuthStatus {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** True if the cluster requires clients to authenticate. */
   readonly enabled: boolean;
   /** Increases with every change to users, roles or permissions. */
   readonly authRevision: number;
 }
 
+/** The result of `Auth.userGet`. */
 export interface UserRoles {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The names of the roles that the user has been granted. */
   readonly roles: readonly string[];
 }
 
+/** The result of `Auth.userList`. */
 export interface UserList {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The names of all users. */
   readonly users: readonly string[];
 }
 
+/** The result of `Auth.roleGet`. */
 export interface RolePermissions {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The keys and ranges that the role may access. */
   readonly permissions: readonly Permission[];
 }
 
+/** The result of `Auth.roleList`. */
 export interface RoleList {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The names of all roles. */
   readonly roles: readonly string[];
 }
 
@@ -53,7 +70,15 @@ export interface RoleList {
  * A new user's password. A user with `noPassword` can authenticate only with a client certificate
  * that bears the user's name.
  */
-export type NewUser = { readonly password: string } | { readonly noPassword: true };
+export type NewUser =
+  | {
+      /** The password in plain text. The server stores only its hash. */
+      readonly password: string;
+    }
+  | {
+      /** Creates a user who cannot log in with a password. */
+      readonly noPassword: true;
+    };
 
 const wireTypes = {
   read: WireType.READ,
@@ -70,6 +95,10 @@ const newUserRules = clientOptionRules(
   { pass: insteadOf("password") },
 );
 
+/**
+ * Manages users, roles and permissions, as `client.auth`. Once authentication is enabled, changes
+ * require the root role.
+ */
 export class Auth {
   readonly #caller: Caller;
   readonly #stubs: Caller["transport"]["auth"];
@@ -85,10 +114,12 @@ export class Auth {
     return this.#caller.write(this.#stubs.authEnable, {}, options).then(headerOf);
   }
 
+  /** Disables authentication, so that every client has full access. Users and roles are kept. */
   disable(options: CallOptions = {}): Promise<ResponseHeader> {
     return this.#caller.write(this.#stubs.authDisable, {}, options).then(headerOf);
   }
 
+  /** Reports whether authentication is enabled. */
   async status(options: CallOptions = {}): Promise<AuthStatus> {
     const response = await this.#caller.read(this.#stubs.authStatus, {}, options);
     const { enabled, authRevision } = response;
@@ -108,6 +139,7 @@ export class Auth {
     return response.token;
   }
 
+  /** Creates a user without roles. Rejects with the reason "userExists" if the name is taken. */
   async userAdd(name: string, user: NewUser, options: CallOptions = {}): Promise<ResponseHeader> {
     newUserRules.read(user);
     const noPassword = "noPassword" in user && Boolean(user.noPassword);
@@ -116,15 +148,18 @@ export class Auth {
     return this.#caller.write(this.#stubs.userAdd, request, options).then(headerOf);
   }
 
+  /** Deletes a user. Rejects with the reason "userNotFound" if there is none. */
   userDelete(name: string, options: CallOptions = {}): Promise<ResponseHeader> {
     return this.#caller.write(this.#stubs.userDelete, { name }, options).then(headerOf);
   }
 
+  /** Returns the roles of a user. */
   async userGet(name: string, options: CallOptions = {}): Promise<UserRoles> {
     const response = await this.#caller.read(this.#stubs.userGet, { name }, options);
     return { header: headerOf(response), roles: response.roles };
   }
 
+  /** Returns the names of all users. */
   async userList(options: CallOptions = {}): Promise<UserList> {
     const response = await this.#caller.read(this.#stubs.userList, {}, options);
     return { header: headerOf(response), users: response.users };
@@ -140,27 +175,35 @@ export class Auth {
     return this.#caller.write(this.#stubs.userChangePassword, request, options).then(headerOf);
   }
 
+  /** Gives a user the permissions of a role. */
   userGrantRole(user: string, role: string, options: CallOptions = {}): Promise<ResponseHeader> {
     return this.#caller.write(this.#stubs.userGrantRole, { user, role }, options).then(headerOf);
   }
 
+  /** Takes a role from a user. Rejects with the reason "roleNotGranted" if the user lacks it. */
   userRevokeRole(name: string, role: string, options: CallOptions = {}): Promise<ResponseHeader> {
     return this.#caller.write(this.#stubs.userRevokeRole, { name, role }, options).then(headerOf);
   }
 
+  /**
+   * Creates a role without permissions. Rejects with the reason "roleExists" if the name is taken.
+   */
   roleAdd(name: string, options: CallOptions = {}): Promise<ResponseHeader> {
     return this.#caller.write(this.#stubs.roleAdd, { name }, options).then(headerOf);
   }
 
+  /** Deletes a role and takes it from all users. */
   roleDelete(role: string, options: CallOptions = {}): Promise<ResponseHeader> {
     return this.#caller.write(this.#stubs.roleDelete, { role }, options).then(headerOf);
   }
 
+  /** Returns the permissions of a role. */
   async roleGet(role: string, options: CallOptions = {}): Promise<RolePermissions> {
     const response = await this.#caller.read(this.#stubs.roleGet, { role }, options);
     return serializable({ header: headerOf(response), permissions: response.perm.map(permission) });
   }
 
+  /** Returns the names of all roles. */
   async roleList(options: CallOptions = {}): Promise<RoleList> {
     const response = await this.#caller.read(this.#stubs.roleList, {}, options);
     return { header: headerOf(response), roles: response.roles };

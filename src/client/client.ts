@@ -34,6 +34,7 @@ import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
 /** @internal */
 export { splitEndpoints };
 
+/** The addresses, credentials and limits of a `Client`. */
 export interface ClientOptions {
   /**
    * Server addresses, as `host:port`, `http://host:port`, `https://host:port` or `unix:/path`, in an
@@ -46,6 +47,10 @@ export interface ClientOptions {
    * TLS settings. The client uses TLS if this option is set or an endpoint has the https scheme.
    */
   readonly tls?: TlsOptions;
+  /**
+   * A user's name and password, with which the client logs in automatically, or a token. By
+   * default, calls carry no token.
+   */
   readonly auth?: Credentials;
   /**
    * Default time limit for a call, including retries. Defaults to 10,000. `Infinity` disables the
@@ -156,9 +161,13 @@ const clientRules = clientOptionRules<ClientOptions>(
  * ```
  */
 export class Client extends KeyspaceClient implements AsyncDisposable {
+  /** Lists and changes the cluster's members. */
   readonly cluster: Cluster;
+  /** Reads a member's status, takes snapshots and manages alarms. */
   readonly maintenance: Maintenance;
+  /** Manages users, roles and permissions. */
   readonly auth: Auth;
+  /** The server addresses among which the client chooses. */
   readonly endpoints: readonly string[];
   /** The TLS options that were passed to the constructor. */
   readonly tls: TlsOptions | undefined;
@@ -283,6 +292,7 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
     this.#connections.multiplexer.removeAll();
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -26,6 +26,7 @@ const reasonsByCode = {
   [Status.UNAUTHENTICATED]: "unauthenticated",
 } as const satisfies Record<StatusCode, string>;
 
+/** The reason of an error that has no more specific one. It is named after the status code. */
 export type CodeReason = (typeof reasonsByCode)[StatusCode];
 
 /**
@@ -47,12 +48,19 @@ const reasonsByText: ReadonlyMap<string, EtcdErrorName> = new Map(
 /** The base class of the errors with which client calls fail. */
 export class PortalError extends StatusError {
   override readonly name: string = "PortalError";
+  /** Identifies the failure more precisely than `code`. Branch on it instead of on the message. */
   readonly reason: ErrorReason;
 
   constructor(
     code: StatusCode,
     message: string,
-    options: StatusErrorOptions & { readonly reason?: ErrorReason } = {},
+    options: StatusErrorOptions & {
+      /**
+       * Defaults to the name of the etcd error with this message, or else to that of the status
+       * code.
+       */
+      readonly reason?: ErrorReason;
+    } = {},
   ) {
     super(code, message, options);
     this.reason = options.reason ?? reasonOf(code, message);
@@ -91,6 +99,7 @@ export class RolledBackError extends CompactedError {
  */
 export class LeaseLostError extends PortalError {
   override readonly name = "LeaseLostError";
+  /** The ID of the lease that was lost. */
   readonly leaseId: bigint;
 
   constructor(leaseId: bigint, why: string, options: ErrorOptions = {}) {

@@ -27,11 +27,16 @@ import { Watcher, type WatchOptions } from "./watch/watcher.ts";
 /** The connection state that all namespaces of a client share. */
 export type SharedConnections = QueuesDependencies & { readonly origins: Origins };
 
+/**
+ * The reads, writes, watches, leases, locks and elections of one namespace. `Client` extends this
+ * class, and `namespace` returns an instance of it.
+ */
 export class KeyspaceClient {
   /**
    * The complete key-value API. The most common calls are also available directly on the client.
    */
   readonly kv: Kv;
+  /** Grants, renews, inspects and revokes leases. */
   readonly leases: Leases;
   readonly #keyspace: Keyspace;
   readonly #queues: Queues;
@@ -132,10 +137,12 @@ export class KeyspaceClient {
     return this.kv.updateAll(keys, updater, options);
   }
 
+  /** Deletes the selected keys atomically. It succeeds even if none exists. */
   delete(selector: KeySelector, options?: DeleteOptions): Promise<DeleteResult> {
     return this.kv.delete(selector, options);
   }
 
+  /** Returns an empty transaction builder. See `Txn`. */
   txn(): Txn {
     return this.kv.txn();
   }

@@ -17,6 +17,7 @@ import { type CallOptions, callKinds, clientOptionRules, lookUpChoice } from "./
 import type { Caller } from "./connection/caller.ts";
 import { headerOf, type ResponseHeader } from "./kv/results.ts";
 
+/** Selects the format of a snapshot, and whether it may be stale. */
 export interface SnapshotOptions extends CallOptions {
   /**
    * Requests an archive of the database's own files. An archive is much faster to save and restore,
@@ -33,42 +34,76 @@ const snapshotRules = clientOptionRules<SnapshotOptions>("this call", {
   serializable: Kind.boolean,
 });
 
+/**
+ * The kind of an alarm. "nospace" reports a full database, and "corrupt" inconsistent data.
+ * "unknown" stands for a kind that this client does not know.
+ */
 export type AlarmName = "none" | "nospace" | "corrupt" | "unknown";
 
+/** A problem that the cluster has recorded for one member. */
 export interface Alarm {
+  /** The ID of the affected member. */
   readonly memberId: bigint;
+  /** The kind of problem. */
   readonly alarm: AlarmName;
 }
 
+/** The result of `Maintenance.alarms` and `Maintenance.disarm`. */
 export interface AlarmList {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The active alarms, or for `disarm` those that it cleared. */
   readonly alarms: readonly Alarm[];
 }
 
+/** One member's report about itself, as `Maintenance.status` returns it. */
 export interface MemberStatus {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The etcd version that the member reports. */
   readonly version: string;
+  /** The etcd storage version that the member reports. It is empty for etcd before 3.6. */
   readonly storageVersion: string;
+  /** The size of the database, including space that can be reclaimed. */
   readonly dbSizeBytes: number;
+  /** The part of `dbSizeBytes` that holds data. */
   readonly dbSizeInUseBytes: number;
   /** The database quota, or 0 if the server did not report one. */
   readonly dbQuotaBytes: number;
   /** The ID of the leader as known to this member, or 0n if it knows of none. */
   readonly leader: bigint;
+  /** The index of the last log entry that the member knows to be committed. */
   readonly raftIndex: number;
+  /** The member's Raft term, which increases with each election. */
   readonly raftTerm: number;
+  /** The index of the last log entry that the member has applied. */
   readonly raftAppliedIndex: number;
+  /** The member's current problems, such as alarms or a missing leader. */
   readonly errors: readonly string[];
+  /** True if the member replicates the log but does not vote. */
   readonly isLearner: boolean;
-  readonly downgrade: { readonly enabled: boolean; readonly targetVersion: string } | undefined;
+  /** The state of a cluster downgrade, or undefined if the server did not report it. */
+  readonly downgrade:
+    | {
+        /** True while a downgrade is in progress. */
+        readonly enabled: boolean;
+        /** The version to which the cluster is being downgraded. */
+        readonly targetVersion: string;
+      }
+    | undefined;
 }
 
+/** The result of `Maintenance.hash`. */
 export interface Hash {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** A 32-bit checksum of the member's data. */
   readonly hash: number;
 }
 
+/** The result of `Maintenance.hashKv`. Two hashes are comparable only if both revisions match. */
 export interface KvHash extends Hash {
+  /** The last revision that the hash covers. */
   readonly hashRevision: number;
   /** The revision of the last compaction, or -1 if there has been none. */
   readonly compactRevision: number;
@@ -79,6 +114,7 @@ export interface KvHash extends Hash {
  * by the file's SHA-256 hash.
  */
 export interface SnapshotPart {
+  /** The next bytes of the stream. */
   readonly bytes: Uint8Array;
   /** The number of bytes of the file that follow this chunk, excluding the hash. */
   readonly remainingBytes: number;
@@ -86,14 +122,17 @@ export interface SnapshotPart {
   readonly version: string;
 }
 
+/** The result of `Maintenance.scrub`. */
 export interface ScrubResult {
-  /** The files and bytes that were verified. Both are 0 if damage ended the pass early. */
+  /** The number of verified files. It is 0, like `bytes`, if damage ended the pass early. */
   readonly files: number;
+  /** The total size of the verified files. */
   readonly bytes: number;
   /** Each finding names a damaged file and its problem. The list is empty if all are sound. */
   readonly findings: readonly string[];
 }
 
+/** Selects the period that `Maintenance.load` reports. */
 export interface LoadOptions extends CallOptions {
   /** The period before now to report. Defaults to 10,000, and a member keeps 60,000. */
   readonly windowMs?: number;
@@ -101,23 +140,29 @@ export interface LoadOptions extends CallOptions {
 
 const loadRules = clientOptionRules<LoadOptions>("load", { ...callKinds, windowMs: Kind.duration });
 
+/** The calls that one member has recently received, as counts rather than rates. */
 export interface MemberLoad {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
   /** The period that the counts cover. It can exceed the request by 5 s, and is shorter after a start. */
   readonly windowMs: number;
+  /** One entry for each combination of name, host and library. */
   readonly callers: readonly CallerLoad[];
   /** True if the user lacks the root role, and so gets only its own calls. */
   readonly onlyOwn: boolean;
 }
 
+/** The load that one caller has put on a member. */
 export interface CallerLoad {
   /** The user, or else the common name of the client certificate, or else empty. */
   readonly name: string;
+  /** The address from which the caller connected, without the port. */
   readonly host: string;
   /** The name that the client library gives itself. It is not verified. */
   readonly library: string;
   /** True for the sum of the callers beyond the member's limit, which has no names. */
   readonly others: boolean;
+  /** The caller's counts for each key prefix. */
   readonly prefixes: readonly PrefixLoad[];
 }
 
@@ -125,16 +170,23 @@ export interface CallerLoad {
 export interface PrefixLoad {
   /** Up to three levels of a key. The client's namespace is not removed. */
   readonly prefix: Uint8Array;
+  /** The number of unary calls and of requests on streams. */
   readonly calls: number;
+  /** The number of calls that could change keys. */
   readonly writes: number;
+  /** The total size of the requests. */
   readonly receivedBytes: number;
+  /** The total size of the responses and watch events. */
   readonly sentBytes: number;
   /** The sum of the latencies of unary calls. */
   readonly timeMs: number;
   /** The watches that are open now. */
   readonly watches: number;
+  /** The number of requests for a new lease. */
   readonly leaseGrants: number;
+  /** The number of keep-alive requests. */
   readonly leaseRenewals: number;
+  /** The number of calls that were refused for their credentials, a permission or a limit. */
   readonly refusals: number;
 }
 
@@ -157,6 +209,10 @@ const downgradeActions = {
   cancel: DowngradeAction.CANCEL,
 } as const;
 
+/**
+ * Status, hashes, snapshots, alarms and defragmentation, as `client.maintenance`. The member that
+ * receives a call handles it, so use `client.at` to address a specific member.
+ */
 export class Maintenance {
   readonly #caller: Caller;
   readonly #stubs: Caller["transport"]["maintenance"];
@@ -167,6 +223,7 @@ export class Maintenance {
     this.#stubs = caller.transport.maintenance;
   }
 
+  /** Returns the version, database size and Raft state of the member that receives the call. */
   async status(options: CallOptions = {}): Promise<MemberStatus> {
     const response = await this.#caller.read(this.#stubs.status, {}, options);
     return memberStatus(response);
@@ -270,7 +327,12 @@ export class Maintenance {
     action: "validate" | "enable" | "cancel",
     targetVersion = "",
     options: CallOptions = {},
-  ): Promise<{ readonly header: ResponseHeader; readonly version: string }> {
+  ): Promise<{
+    /** The member that responded, and the store's revision at that time. */
+    readonly header: ResponseHeader;
+    /** The cluster's current version. */
+    readonly version: string;
+  }> {
     const request = { action: lookUpChoice(downgradeActions, action), version: targetVersion };
     const response = await this.#caller.unary(
       (rpc) => this.#stubs.downgrade(request, rpc),

@@ -32,6 +32,7 @@ import { PeerService } from "./peers/peer-service.ts";
 import { Peers } from "./peers/peers.ts";
 import { WarmUp } from "./peers/warm-up.ts";
 
+/** The address, peers and limits of `GroupCache.start`. */
 export interface GroupCacheOptions {
   /**
    * The "host:port" on which to accept other peers. Port 0 selects a free port. Defaults to
@@ -46,7 +47,12 @@ export interface GroupCacheOptions {
    */
   readonly peers?: readonly string[] | PeerDirectory;
   /** TLS settings for incoming (`server`) and outgoing (`client`) peer connections. */
-  readonly tls?: { readonly server: TlsOptions; readonly client: ConnectionOptions };
+  readonly tls?: {
+    /** The options of `node:tls` for accepting other peers. */
+    readonly server: TlsOptions;
+    /** The options of `node:tls` for connecting to other peers. */
+    readonly client: ConnectionOptions;
+  };
   /** Memory limit for all groups of this process together. Defaults to 1 GiB. */
   readonly bytesMax?: number;
   /**
@@ -75,8 +81,11 @@ export interface GroupCacheOptions {
   readonly log?: Logger;
 }
 
+/** Replacements for the clock and the network, intended for tests. */
 export interface GroupCacheDependencies {
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Carries the connections between peers. Defaults to the real network. */
   readonly network?: Network;
 }
 
@@ -293,6 +302,7 @@ export class GroupCache implements AsyncDisposable {
     return this.#closing;
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -2,6 +2,7 @@
 
 import type { CacheStats } from "./cache/byte-cache.ts";
 
+/** The counters of one group in this process. */
 export interface GroupStats {
   /** Number of gets, including those from peers. */
   readonly gets: number;
@@ -22,6 +23,7 @@ export interface GroupStats {
    * counts the failures.
    */
   readonly localLoads: number;
+  /** Number of local `load` calls that failed. */
   readonly localLoadErrs: number;
   /**
    * Number of values that were not cached because they exceeded `valueBytesMax` or the group's

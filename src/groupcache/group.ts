@@ -6,6 +6,7 @@ import type { Eviction } from "./cache/byte-cache.ts";
 import type { GroupStats } from "./group-stats.ts";
 import type { Load } from "./loader.ts";
 
+/** The load function and the limits of a group. Every peer must use the same ones. */
 export interface GroupOptions {
   /**
    * Loads a value that no peer has cached. Concurrent requests for a key, across all peers, share
@@ -32,6 +33,7 @@ export interface GroupOptions {
   readonly loadsMax?: number;
 }
 
+/** Lets the caller of `Group.get` stop waiting. */
 export interface GetOptions {
   /**
    * Aborting this signal rejects the get with CANCELLED. The load continues, because other callers
@@ -40,15 +42,22 @@ export interface GetOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Controls the expiry of a value that `Group.set` caches. */
 export interface SetOptions {
   /** How long the value stays cached. Defaults to the group's `ttlMs`. */
   readonly ttlMs?: number;
 }
 
+/**
+ * A set of keys with one load function, whose values all peers share. Create one with
+ * `GroupCache.group`.
+ */
 export interface Group {
+  /** Identifies the group among the peers. */
   readonly name: string;
   /** The counters since the group was created, and the sizes of its two caches. */
   readonly stats: GroupStats;
+  /** True once the group's cache has been closed. */
   readonly isClosed: boolean;
   /**
    * Returns the value, or undefined if there is none. The bytes belong to the cache and must not be
@@ -89,7 +98,13 @@ export interface Group {
   /** @deprecated This field is internal to the peer protocol. */
   readonly epoch: number;
   /** @deprecated Use `get`. */
-  serve(key: string, epoch: number): Promise<{ readonly value?: Uint8Array | undefined }>;
+  serve(
+    key: string,
+    epoch: number,
+  ): Promise<{
+    /** The cached bytes, or undefined if the key has no value. */
+    readonly value?: Uint8Array | undefined;
+  }>;
   /** @deprecated Use `set` or `remove`. */
   apply(change: object): void;
   /** @deprecated Use `removeAll`, which also notifies the peers. */

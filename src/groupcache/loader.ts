@@ -21,7 +21,12 @@ export type Load = (
  */
 export type Loaded =
   | GivenBytes
-  | { readonly value: GivenBytes; readonly ttlMs?: number }
+  | {
+      /** The bytes or text to cache. */
+      readonly value: GivenBytes;
+      /** How long this value stays cached. Defaults to the group's `ttlMs`. */
+      readonly ttlMs?: number;
+    }
   | undefined
   | null;
 

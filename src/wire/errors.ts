@@ -171,6 +171,7 @@ export const EtcdErrors = Object.freeze({
   deadlineExceeded: etcdError(Status.DEADLINE_EXCEEDED, "etcdserver: context deadline exceeded"),
 });
 
+/** The name of an error that etcd's API defines, such as "leaseNotFound". */
 export type EtcdErrorName = keyof typeof EtcdErrors;
 
 /** Returns a throwable error for one of `EtcdErrors`. */

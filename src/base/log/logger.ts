@@ -5,6 +5,10 @@ import { escapeControls } from "../text/escape-controls.ts";
 
 export const logLevels = ["debug", "info", "warn", "error", "dpanic", "panic", "fatal"] as const;
 
+/**
+ * The severity of a log line. From lowest to highest, the levels are "debug", "info", "warn",
+ * "error", "dpanic", "panic" and "fatal".
+ */
 export type LogLevel = (typeof logLevels)[number];
 
 /**
@@ -20,15 +24,18 @@ export class LogThreshold {
     this.#minRank = logLevels.indexOf(level);
   }
 
+  /** The lowest level that is currently logged. */
   get level(): LogLevel {
     return this.#level;
   }
 
+  /** Changes the level of all loggers that share this threshold. */
   set level(level: LogLevel) {
     this.#level = level;
     this.#minRank = logLevels.indexOf(level);
   }
 
+  /** Returns true if lines of this level are logged. */
   lets(level: LogLevel): boolean {
     return logLevels.indexOf(level) >= this.#minRank;
   }
@@ -38,6 +45,7 @@ export function isLogLevel(text: string): text is LogLevel {
   return (logLevels as readonly string[]).includes(text);
 }
 
+/** Named values that are written after a log line's message. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
 /** @internal */
@@ -63,11 +71,17 @@ export interface LogOutputStatus {
   readonly watchdog: BlockingCalls | undefined;
 }
 
+/** A structured logger. Create one with `createLogger`, or adapt another logger with `logTo`. */
 export interface Logger {
+  /** Logs details that matter only for diagnosis. */
   debug(message: string, fields?: LogFields): void;
+  /** Logs an event of normal operation. */
   info(message: string, fields?: LogFields): void;
+  /** Logs a problem that the program can work around. */
   warn(message: string, fields?: LogFields): void;
+  /** Logs a failure that needs attention. */
   error(message: string, fields?: LogFields): void;
+  /** Logs at the highest level. It does not exit the process. */
   fatal(message: string, fields?: LogFields): void;
   /**
    * Returns true if lines of this level are written. Check it before computing expensive fields.
@@ -87,6 +101,7 @@ export interface Logger {
   named(caller: string, fields?: LogFields): Logger;
 }
 
+/** The level, format and output of `createLogger`. */
 export interface LogOptions {
   /** The initial level. Use `Logger.threshold` to change it later. */
   readonly level: LogLevel;

@@ -8,10 +8,13 @@ import { RateLimitedLogger } from "./rate-limited-logger.ts";
 
 /** The methods that `console` and the common logging libraries share. */
 export interface PlainLogger {
+  /** Receives the lines about normal operation. */
   info?(line: string): void;
   /** Used instead of `info` by loggers that lack it, such as the one in NestJS. */
   log?(...line: never[]): unknown;
+  /** Receives each warning as one string that includes its fields. */
   warn(line: string): void;
+  /** Receives each error as one string that includes its fields. */
   error(line: string): void;
 }
 

@@ -27,10 +27,16 @@ import { type Access, CallOrder, type Turn } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
 
+/** How often and how soon the client repeats a call that failed with UNAVAILABLE. */
 export interface RetryOptions {
-  /** Maximum number of attempts, including the first. A value of 1 disables retries. */
+  /**
+   * Maximum number of attempts, including the first. A value of 1 disables retries. By default,
+   * only the call's time limit ends them.
+   */
   readonly attempts: number;
+  /** The backoff before the first retry, before jitter. Defaults to 25. */
   readonly minDelayMs: number;
+  /** The limit up to which the backoff grows. Defaults to 1,000. */
   readonly maxDelayMs: number;
 }
 

@@ -6,10 +6,18 @@
 
 import { inRootContext } from "../../base/async/call-context.ts";
 
+/** The identity of a client: a user's name and password, or a token. */
 export type Credentials =
-  | { readonly name: string; readonly password: string }
-  /** A token issued elsewhere, such as a signed JWT. The client does not refresh it. */
-  | { readonly token: string };
+  | {
+      /** The user to log in as. */
+      readonly name: string;
+      /** The user's password in plain text. */
+      readonly password: string;
+    }
+  | {
+      /** A token issued elsewhere, such as a signed JWT. The client does not refresh it. */
+      readonly token: string;
+    };
 
 export class TokenSource {
   readonly #authenticate: () => Promise<string>;

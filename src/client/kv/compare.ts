@@ -12,6 +12,7 @@ import { isInterim } from "./interim-revisions.ts";
 import { type KeySelector, toWireRange } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
 
+/** The operator of a condition. The stored property is on its left side. */
 export type Relation = "=" | "!=" | ">" | "<";
 
 /**
@@ -42,24 +43,31 @@ const compareTargets: Readonly<Record<TargetUnion["$case"], CompareTarget>> = {
 
 /** Builds the conditions of a transaction. */
 export const compare = {
+  /** Compares the stored value byte by byte. The condition is false if the key does not exist. */
   value(selector: KeySelector, relation: Relation, value: Bytes): Comparison {
     return comparison(selector, relation, { $case: "value", value: toBytes(value) });
   },
+  /** Compares the number of writes since the key was created, which is 0 for a missing key. */
   version(selector: KeySelector, relation: Relation, version: number): Comparison {
     return numeric(selector, relation, "version", version);
   },
+  /** Compares the revision that created the key, which is 0 for a missing key. */
   createRevision(selector: KeySelector, relation: Relation, revision: number): Comparison {
     return numeric(selector, relation, "createRevision", revision);
   },
+  /** Compares the revision of the key's last write, which is 0 for a missing key. */
   modRevision(selector: KeySelector, relation: Relation, revision: number): Comparison {
     return numeric(selector, relation, "modRevision", revision);
   },
+  /** Compares the ID of the key's lease, which is 0n if it has none. */
   lease(selector: KeySelector, relation: Relation, lease: bigint): Comparison {
     return comparison(selector, relation, { $case: "lease", value: lease });
   },
+  /** Holds if the key exists, whatever its value. */
   exists(key: Bytes): Comparison {
     return compare.createRevision(key, ">", 0);
   },
+  /** Holds if the key does not exist. */
   missing(key: Bytes): Comparison {
     return compare.createRevision(key, "=", 0);
   },

@@ -10,9 +10,20 @@ import { invalidArgument } from "../errors.ts";
 
 /** A range of keys. `to` is exclusive. */
 export type KeyRange =
-  | { readonly prefix: Bytes }
-  | { readonly from: Bytes; readonly to?: Bytes }
-  | { readonly all: true };
+  | {
+      /** Selects the keys that start with these bytes. */
+      readonly prefix: Bytes;
+    }
+  | {
+      /** The first key of the range, inclusive. */
+      readonly from: Bytes;
+      /** The end of the range, exclusive. By default, the range has no upper bound. */
+      readonly to?: Bytes;
+    }
+  | {
+      /** Selects every key of the namespace. */
+      readonly all: true;
+    };
 
 /** A single key or a range of keys. */
 export type KeySelector = Bytes | KeyRange;
@@ -22,7 +33,9 @@ export type KeySelector = Bytes | KeyRange;
  * all keys from `key` onward.
  */
 export interface WireRange {
+  /** The first key of the range, inclusive. */
   readonly key: Uint8Array;
+  /** The end of the range, exclusive. */
   readonly rangeEnd: Uint8Array;
 }
 

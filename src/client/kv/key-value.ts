@@ -10,7 +10,9 @@ export class KeyValue {
     printable(KeyValue.prototype);
   }
 
+  /** The key's bytes, without the client's namespace. */
   readonly key: Uint8Array;
+  /** The stored bytes. They are empty after a read with `keysOnly`. */
   readonly value: Uint8Array;
   /** The revision at which the key was created. */
   readonly createRevision: number;

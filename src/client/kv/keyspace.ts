@@ -6,7 +6,9 @@ import { type Bytes, concatBytes, toBytes } from "../bytes.ts";
 import { isOpenEnded, prefixEnd, type WireRange } from "./key-range.ts";
 import { KeyValue } from "./key-value.ts";
 
+/** Translates keys between a namespace and the store. Only deprecated methods expose it. */
 export class Keyspace {
+  /** The bytes that precede every key of the namespace in the store. */
   readonly prefix: Uint8Array;
 
   constructor(prefix: Bytes = "") {

@@ -45,10 +45,15 @@ import {
   putRules,
 } from "./write-requests.ts";
 
+/** The options of `Kv.pages` and `Kv.scan`, which always read a whole range in key order. */
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
 
 const compactRules = clientOptionRules("compact", { ...callKinds, physical: Kind.boolean });
 
+/**
+ * The complete key-value API, as `client.kv`. It adds paged reads and compaction to the calls that
+ * the client has itself.
+ */
 export class Kv {
   readonly #caller: Caller;
   readonly #stubs: Caller["transport"]["kv"];
@@ -82,6 +87,7 @@ export class Kv {
     return this.#range(selector, { ...options, countOnly: true });
   }
 
+  /** Writes a key. With `ttlMs`, the key expires. */
   async put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
     // A forgotten `await` must fail like any other value that is not bytes.
     if (value instanceof Promise) toBytes(value);
@@ -175,6 +181,7 @@ export class Kv {
     return updateKeys(keys, updater, options, this.#keyspace, this.#shared);
   }
 
+  /** Deletes the selected keys atomically. It succeeds even if none exists. */
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {
     const range = this.#keyspace.range(toWireRange(selector));
     const request = { prevKv: options.prevKv ?? false, ...range };
@@ -243,7 +250,10 @@ export class Kv {
    */
   async compact(
     revision: number,
-    options: CallOptions & { readonly physical?: boolean } = {},
+    options: CallOptions & {
+      /** Waits until the space of the discarded history can be reused. Defaults to false. */
+      readonly physical?: boolean;
+    } = {},
   ): Promise<ResponseHeader> {
     if (!revisionKind.accepts(revision))
       throw invalidArgument("Cannot compact: the revision must be a whole number");

@@ -18,6 +18,10 @@ import { deleteRules, type PutOptions, preparePut } from "./write-requests.ts";
 
 /** An operation in a transaction, created with `op`. */
 export interface Operation<Result> {
+  /**
+   * True if the operation can change the store. A transaction without such an operation is retried
+   * like a read.
+   */
   readonly writes: boolean;
   /** @deprecated This method is internal. `Txn.commit` calls it. */
   toWire(keyspace: Keyspace): DeepPartial<RequestOp>;
@@ -35,6 +39,7 @@ export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadl
 
 /** Builds the operations of a transaction. */
 export const op = {
+  /** Writes one key, like `client.put`. */
   put(key: Bytes, value: Bytes, options: StepOptions<PutOptions> = {}): Operation<PutResult> {
     const requestIn = preparePut(key, value, options);
     return {
@@ -53,9 +58,13 @@ export const op = {
     };
   },
 
+  /** Reads all selected keys, like `client.getAll`. */
   getAll(
     selector: KeySelector,
-    options: StepOptions<RangeOptions> & { readonly countOnly?: boolean } = {},
+    options: StepOptions<RangeOptions> & {
+      /** Returns only `count`, without the keys. Defaults to false. */
+      readonly countOnly?: boolean;
+    } = {},
   ): Operation<RangeResult> {
     rangeRules.read(options);
     const range = toWireRange(selector);
@@ -72,9 +81,13 @@ export const op = {
     };
   },
 
+  /** Deletes the selected keys, like `client.delete`. */
   delete(
     selector: KeySelector,
-    options: { readonly prevKv?: boolean } = {},
+    options: {
+      /** Returns the deleted key-value pairs in the result. Defaults to false. */
+      readonly prevKv?: boolean;
+    } = {},
   ): Operation<DeleteResult> {
     deleteRules.read(options);
     const range = toWireRange(selector);

@@ -12,6 +12,7 @@ import {
 import { revisionKind, toWhole } from "./interim-revisions.ts";
 import { rangeAdvice, type WireRange } from "./key-range.ts";
 
+/** Selects the state that a read sees. By default, a read is linearizable. */
 export interface ReadOptions extends CallOptions {
   /** Reads at this revision instead of the current one. */
   readonly revision?: number;
@@ -21,23 +22,31 @@ export interface ReadOptions extends CallOptions {
   readonly serializable?: boolean;
 }
 
+/** The property by which the result of a read is sorted. */
 export type SortTarget = "key" | "version" | "createRevision" | "modRevision" | "value";
+/** The direction in which the result of a read is sorted. */
 export type SortOrder = "ascending" | "descending";
 
+/** Limits, sorts and filters a read of several keys. */
 export interface RangeOptions extends ReadOptions {
   /**
    * Maximum number of pairs to return. By default, or with 0, there is no limit. The result's
    * `count` is not affected.
    */
   readonly limit?: number;
+  /** The property to sort by, before `limit` applies. Defaults to "key". */
   readonly sortBy?: SortTarget;
   /** The sort order. Defaults to ascending when `sortBy` is set. */
   readonly order?: SortOrder;
   /** Omits the values from the result. */
   readonly keysOnly?: boolean;
+  /** Omits the keys that were last modified before this revision. */
   readonly minModRevision?: number;
+  /** Omits the keys that were last modified after this revision. */
   readonly maxModRevision?: number;
+  /** Omits the keys that were created before this revision. */
   readonly minCreateRevision?: number;
+  /** Omits the keys that were created after this revision. */
   readonly maxCreateRevision?: number;
 }
 

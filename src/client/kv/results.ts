@@ -12,13 +12,19 @@ import type { Keyspace } from "./keyspace.ts";
 
 /** Identifies the member that responded and the store's revision at that time. */
 export interface ResponseHeader {
+  /** Identifies the cluster, and is the same on all its members. */
   readonly clusterId: bigint;
+  /** The ID of the member that responded. */
   readonly memberId: bigint;
+  /** The store's revision when the request was executed. */
   readonly revision: number;
+  /** The member's Raft term, which increases with each election. */
   readonly raftTerm: number;
 }
 
+/** The outcome of writing one key. */
 export interface PutResult {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
   /** The revision of this write. */
   readonly revision: number;
@@ -26,10 +32,13 @@ export interface PutResult {
   readonly previous: KeyValue | undefined;
 }
 
+/** The outcome of reading or counting a range of keys. */
 export interface RangeResult {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
   /** The store's revision at the time of the response. */
   readonly revision: number;
+  /** The matching keys with their values, in key order unless the read chose another. */
   readonly kvs: readonly KeyValue[];
   /** The total number of keys in the range, regardless of the limit. */
   readonly count: number;
@@ -37,8 +46,11 @@ export interface RangeResult {
   readonly more: boolean;
 }
 
+/** The outcome of deleting a key or a range. */
 export interface DeleteResult {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The store's revision after the call. It advances only if a key was deleted. */
   readonly revision: number;
   /** The number of deleted keys. */
   readonly deleted: number;

@@ -24,6 +24,7 @@ import { headerOf, type ResponseHeader } from "./results.ts";
 import type { TtlLeases } from "./ttl-leases.ts";
 import { type Put, permanentTxnRules } from "./write-requests.ts";
 
+/** The steps of one branch of a transaction. */
 export type Operations = readonly Operation<unknown>[];
 
 /**
@@ -31,11 +32,23 @@ export type Operations = readonly Operation<unknown>[];
  * branch produced `results`.
  */
 export type TxnResult<Success extends Operations, Failure extends Operations> = {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The store's revision after the transaction, which all its writes share. */
   readonly revision: number;
 } & (
-  | { readonly succeeded: true; readonly results: OperationResults<Success> }
-  | { readonly succeeded: false; readonly results: OperationResults<Failure> }
+  | {
+      /** All conditions held, so the operations of `do` ran. */
+      readonly succeeded: true;
+      /** The results of the operations of `do`, in order. */
+      readonly results: OperationResults<Success>;
+    }
+  | {
+      /** A condition failed, so the operations of `otherwise` ran. */
+      readonly succeeded: false;
+      /** The results of the operations of `otherwise`, in order. */
+      readonly results: OperationResults<Failure>;
+    }
 );
 
 export type TxnDependencies = { readonly caller: Caller; readonly ttlLeases: TtlLeases };
@@ -95,6 +108,7 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     return [...this.#clauses.success, ...this.#clauses.failure].some((step) => step.writes);
   }
 
+  /** Sends the transaction. A failed condition does not reject, but sets `succeeded` to false. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
     const request = this.#request(this.#keyspace);
     const { reads, writes } = partsOf(request);

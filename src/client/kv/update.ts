@@ -30,6 +30,7 @@ export type MultiUpdater<Read, Written> = (
   current: readonly (Read | undefined)[],
 ) => readonly Change<Written>[] | undefined | PromiseLike<readonly Change<Written>[] | undefined>;
 
+/** Limits the attempts of an atomic update, and sets the expiry of the keys that it writes. */
 export interface UpdateOptions
   extends Pick<CallOptions, "signal" | "timeoutMs" | "deadline" | "token"> {
   /** How often to run the function before failing with the reason "aborted". Defaults to 100. */
@@ -54,6 +55,7 @@ export interface UpdateOptions
   readonly keepsLease?: (before: Uint8Array, after: Uint8Array) => boolean;
 }
 
+/** The outcome of `update` or `updateAll`. */
 export interface UpdateResult<Current> {
   /** True if the update wrote or deleted a key. */
   readonly changed: boolean;

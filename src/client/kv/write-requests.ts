@@ -12,9 +12,15 @@ import { rangeAdvice } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { Expiry } from "./ttl-leases.ts";
 
+/** Controls the expiry of a written key, and what the put keeps and returns. */
 export interface PutOptions extends CallOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. */
-  readonly lease?: bigint | { readonly id: bigint };
+  readonly lease?:
+    | bigint
+    | {
+        /** The lease's ID. This form lets the caller pass a `Lease`. */
+        readonly id: bigint;
+      };
   /**
    * Deletes the key after this time, rounded up to whole seconds, unless it is written again. A key
    * that is written often may live longer by 5% of this time, or 1 to 60 seconds. It must be positive,
@@ -109,6 +115,7 @@ function leaseId(lease: PutOptions["lease"] = 0n): bigint {
   throw invalidArgument(text);
 }
 
+/** Controls what a delete returns. */
 export interface DeleteOptions extends CallOptions {
   /** Returns the deleted key-value pairs in the result. */
   readonly prevKv?: boolean;

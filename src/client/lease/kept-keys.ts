@@ -30,6 +30,7 @@ import { type Comparison, compare } from "../kv/compare.ts";
 import { type Operation, op } from "../kv/operation.ts";
 import type { Lease } from "./lease.ts";
 
+/** The lease duration and the background checks of `KeptKeys`. */
 export interface KeptKeysOptions {
   /**
    * How long the keys remain after the process dies, rounded up to whole seconds. Defaults to
@@ -42,13 +43,17 @@ export interface KeptKeysOptions {
   readonly checkMs?: number;
   /** Receives the failures that are retried in the background. */
   readonly log?: Logger;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
 }
 
 /** @deprecated Use `new KeptKeys(client, options)`. */
 export interface KeptKeysDependencies {
+  /** The client that writes the keys. */
   readonly client: KeyspaceClient;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives the failures that are retried in the background. */
   readonly log?: Logger;
 }
 
@@ -166,6 +171,7 @@ export class KeptKeys implements AsyncDisposable {
     });
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

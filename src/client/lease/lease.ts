@@ -12,8 +12,11 @@ import { hasReason, LeaseLostError } from "../errors.ts";
 import type { ResponseHeader } from "../kv/results.ts";
 import { ContenderGates } from "./contender-gates.ts";
 
+/** The server's acknowledgement of one renewal. */
 export interface LeaseRenewal {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The ID of the renewed lease. */
   readonly id: bigint;
   /** The lease's remaining lifetime after the renewal. */
   readonly ttlMs: number;
@@ -21,13 +24,17 @@ export interface LeaseRenewal {
   readonly ttlSeconds: number;
 }
 
+/** The state of a lease on the server, as `timeToLive` returns it. */
 export interface LeaseTimeToLive {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The ID of the lease that was queried. */
   readonly id: bigint;
   /** The remaining lifetime. It is negative if the lease does not exist. */
   readonly ttlMs: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds: number;
+  /** The full lifetime, which each renewal restores. */
   readonly grantedTtlMs: number;
   /** @deprecated Use `grantedTtlMs`. */
   readonly grantedTtlSeconds: number;
@@ -58,7 +65,12 @@ interface LeaseDependencies {
   readonly sleptMs: () => number;
 }
 
+/**
+ * A lease that this client holds, created with `client.lease`. By default, it is renewed in the
+ * background until it is released, revoked or lost.
+ */
 export class Lease implements AsyncDisposable {
+  /** Identifies the lease in the cluster, also for other clients. */
   readonly id: bigint;
   /** The TTL that the server granted, which may be longer than the requested one. */
   readonly grantedTtlMs: number;
@@ -131,11 +143,18 @@ export class Lease implements AsyncDisposable {
     return this.#gates;
   }
 
+  /** Calls `callback` once when the lease is lost, even if that has already happened. */
   onLost(callback: (error: LeaseLostError) => void): void {
     this.lost.then((error) => invokeCallback(callback, error));
   }
 
-  timeToLive(options?: CallOptions & { readonly keys?: boolean }): Promise<LeaseTimeToLive> {
+  /** Asks the server for the lease's remaining lifetime, without renewing it. */
+  timeToLive(
+    options?: CallOptions & {
+      /** Also returns the attached keys that are in the client's namespace. Defaults to false. */
+      readonly keys?: boolean;
+    },
+  ): Promise<LeaseTimeToLive> {
     return this.#dependencies.leases.timeToLive(this.id, options);
   }
 

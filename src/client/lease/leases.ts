@@ -20,21 +20,27 @@ import type { ContenderGates } from "./contender-gates.ts";
 import type { KeepAlive } from "./keep-alive.ts";
 import { Lease, type LeaseRenewal, type LeaseTimeToLive, renewal } from "./lease.ts";
 
+/** The ID and the renewal of a new lease. */
 export interface GrantOptions extends CallOptions {
   /** The ID of the new lease. By default, the server chooses one. */
   readonly id?: bigint;
   /** Whether to renew the lease in the background. Defaults to true. */
   readonly keepAlive?: boolean;
+  /** Called after each background renewal that the server acknowledges. */
   readonly onRenewed?: (renewal: LeaseRenewal) => void;
 }
 
+/** The options of `client.lease` and `Leases.grant`. */
 export interface LeaseOptions extends GrantOptions {
   /** How long the lease lasts without a renewal, rounded up to whole seconds. */
   readonly ttlMs: number;
 }
 
+/** The result of `Leases.list`. */
 export interface LeaseList {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The IDs of the leases of all clients. */
   readonly ids: readonly bigint[];
 }
 
@@ -47,6 +53,7 @@ const grantRules = clientOptionRules<LeaseOptions>("a lease", {
 });
 const timeToLiveRules = clientOptionRules("timeToLive", { ...callKinds, keys: Kind.boolean });
 
+/** Grants, renews, inspects and revokes leases, as `client.leases`. */
 export class Leases {
   readonly #caller: Caller;
   readonly #stubs: Caller["transport"]["lease"];
@@ -151,6 +158,7 @@ export class Leases {
     return renewal(response, headerOf(response));
   }
 
+  /** Ends a lease immediately, which deletes the keys attached to it. */
   revoke(id: bigint, options: CallOptions = {}): Promise<ResponseHeader> {
     return markHandled(this.#revoke(id, options));
   }
@@ -165,9 +173,13 @@ export class Leases {
     return headerOf(response);
   }
 
+  /** Asks the server for the lease's remaining lifetime, without renewing it. */
   async timeToLive(
     id: bigint,
-    options: CallOptions & { readonly keys?: boolean } = {},
+    options: CallOptions & {
+      /** Also returns the attached keys that are in the client's namespace. Defaults to false. */
+      readonly keys?: boolean;
+    } = {},
   ): Promise<LeaseTimeToLive> {
     const request = { ID: checkedId(id), keys: options.keys ?? false };
     const response = await this.#caller.read(
@@ -187,6 +199,7 @@ export class Leases {
     });
   }
 
+  /** Returns the IDs of all leases in the cluster, regardless of the namespace. */
   async list(options: CallOptions = {}): Promise<LeaseList> {
     const response = await this.#caller.read(this.#stubs.leaseLeases, {}, options);
     return serializable({

@@ -10,6 +10,7 @@ import { parseJson } from "../bytes.ts";
 import { invalidArgument } from "../errors.ts";
 import type { KeptKeys } from "../lease/kept-keys.ts";
 
+/** One server of a service, as `registerEndpoint` publishes it. */
 export interface ServiceEndpoint {
   /** The `host:port` address at which clients reach the endpoint. */
   readonly address: string;

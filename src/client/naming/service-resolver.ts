@@ -41,7 +41,12 @@ const maxBytes = 16 * 1024 * 1024;
 export function channelResolvers(
   client: KeyspaceClient,
   log: Logger = silentLogger,
-): Resolvers & { readonly etcd: ResolverFactory; readonly portal: ResolverFactory } {
+): Resolvers & {
+  /** Resolves targets of the form `etcd:///service`. */
+  readonly etcd: ResolverFactory;
+  /** Resolves targets of the form `portal:///service`. */
+  readonly portal: ResolverFactory;
+} {
   const store = new ClientKeySource(client);
   const resolve: ResolverFactory = ({ path }, listener, dependencies) =>
     new ServiceResolver(path, listener, { ...dependencies, store, log });

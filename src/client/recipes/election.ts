@@ -15,7 +15,12 @@ import { Turn, type TurnDependencies } from "./turn.ts";
  */
 export type CampaignOptions = LockOptions;
 
+/**
+ * A leader election, created with `client.election`. If the leader dies, the next candidate takes
+ * over when the leader's lease expires. The keys are compatible with etcd's election recipe.
+ */
 export class Election {
+  /** The name that all candidates share, which is the prefix of their keys. */
   readonly name: string;
   readonly #queues: Queues;
 
@@ -46,7 +51,12 @@ export class Election {
    *
    * Leaving the loop stops the observation. The generator throws when the signal aborts.
    */
-  async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<KeyValue, void> {
+  async *observe(
+    options: {
+      /** Ends the observation when it aborts. */
+      readonly signal?: AbortSignal;
+    } = {},
+  ): AsyncGenerator<KeyValue, void> {
     for await (const { kv } of this.#queues.named(this.name, options).observe()) {
       yield this.#queues.keyspace.keyValue(kv);
     }

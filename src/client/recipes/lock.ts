@@ -4,12 +4,20 @@
 import type { LockOptions } from "./queues.ts";
 import { Turn, type TurnDependencies } from "./turn.ts";
 
+/** The part of a client that the deprecated static methods of `Lock` use. */
 interface Locking {
+  /** Acquires a lock, waiting until it is available. */
   lock(name: string, options?: LockOptions): Promise<Lock>;
+  /** Acquires a lock without waiting. Resolves to undefined if it is already held. */
   tryLock(name: string, options?: LockOptions): Promise<Lock | undefined>;
 }
 
+/**
+ * A cluster-wide lock that `client.lock` has acquired. Contenders get the lock in the order in
+ * which they requested it.
+ */
 export class Lock extends Turn {
+  /** The name under which the lock was requested. */
   readonly name: string;
 
   /** @internal */

@@ -39,6 +39,7 @@ import type { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 import { Watcher } from "../watch/watcher.ts";
 import type { TurnDependencies } from "./turn.ts";
 
+/** The lease of a lock, and the limits on waiting for it. */
 export interface LockOptions {
   /**
    * The lease to attach the lock to. Tasks that share a lease take the lock one after another, so a task that asks again

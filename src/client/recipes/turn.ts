@@ -17,6 +17,10 @@ export interface TurnDependencies extends Pick<Turn, "key" | "revision" | "heade
   setValue(value: Uint8Array, options: CallOptions): Promise<ResponseHeader | undefined>;
 }
 
+/**
+ * The base class of `Lock` and `Leadership`. A holder loses its position when its lease expires, so
+ * add `isOurs` to transactions that must not run after that.
+ */
 export abstract class Turn implements AsyncDisposable {
   /** The holder's key. It exists for as long as the lock or leadership is held. */
   readonly key: string;
@@ -27,6 +31,7 @@ export abstract class Turn implements AsyncDisposable {
   readonly revision: number;
   /** The header of the response that confirmed the acquisition. */
   readonly header: ResponseHeader;
+  /** The lease to which the holder's key is attached. */
   readonly lease: Lease;
   readonly #release: () => Promise<void>;
   #releasing: Promise<void> | undefined;

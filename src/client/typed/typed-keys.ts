@@ -37,11 +37,13 @@ import * as encoder from "./value-encoder.ts";
 import { optional, readForUpdate, readStored, run } from "./value-encoder.ts";
 import * as tree from "./value-tree.ts";
 
+/** Controls how a view of `client.typed` treats stored values that do not fit its schema. */
 export interface TypedOptions {
   /** Makes `list`, `watch` and `live` report an invalid stored value here and skip it. */
   readonly onInvalid?: (error: InvalidValueError) => void;
 }
 
+/** Controls what a typed write does with stored data that the schema hides. */
 export interface TypedWriteOptions {
   /**
    * Keeps or drops the stored data that the schema hides. "keep" treats the value as an edited copy of
@@ -51,19 +53,29 @@ export interface TypedWriteOptions {
   readonly hidden?: "keep" | "drop";
 }
 
+/** The options of `TypedKeys.put`. */
 export type TypedPutOptions = PutOptions & TypedWriteOptions;
 
+/** A key of a typed view with its checked value. */
 export interface TypedEntry<Value> {
   /** The key without the view's prefix. */
   readonly key: string;
+  /** The schema's output for the stored JSON. */
   readonly value: Value;
   /** The revision at which the key was last modified. */
   readonly revision: number;
 }
 
+/** A change to one key of a typed view. */
 export type TypedEvent<Value> =
-  | ({ readonly type: "put" } & TypedEntry<Value>)
-  | ({ readonly type: "delete" } & TypedEntry<undefined>);
+  | ({
+      /** The key was created or overwritten. */
+      readonly type: "put";
+    } & TypedEntry<Value>)
+  | ({
+      /** The key was deleted or has expired, so the event has no value. */
+      readonly type: "delete";
+    } & TypedEntry<undefined>);
 
 /** A watch of checked values. It resumes and ends like a `Watcher`. */
 export interface TypedWatcher<Value>
@@ -170,6 +182,7 @@ export class TypedKeys<Value, Input = Value> {
     });
   }
 
+  /** Deletes the selected keys atomically. It succeeds even if none exists. */
   delete(selector: KeySelector, options?: DeleteOptions): Promise<DeleteResult> {
     return this.#client.kv.delete(selector, options);
   }

@@ -12,23 +12,31 @@ import type { KeyValue } from "../kv/key-value.ts";
 import type { Kv } from "../kv/kv.ts";
 import type { Watcher, WatchOptions } from "./watcher.ts";
 
+/** A key and its value in a `LiveView` or a `KeySource`. */
 export interface Entry {
+  /** The key as text, including the prefix under which it was read. */
   readonly key: string;
+  /** The stored bytes. */
   readonly value: Uint8Array;
   /**
    * The revision at which the key was created. It changes if the key is deleted and written again.
    */
   readonly createRevision: number;
+  /** The revision at which the key was last modified. */
   readonly modRevision: number;
 }
 
 /** All entries under a set of prefixes, read at one revision. */
 export interface Snapshot {
+  /** The store revision of the read, after which a watch can continue. */
   readonly revision: number;
+  /** The keys that existed at that revision, with their values. */
   readonly entries: readonly Entry[];
 }
 
+/** A change to one key, as a `KeySource` or a `LiveView` reports it. */
 export interface KeyChange {
+  /** Whether the key was written or removed. An expiry counts as "delete". */
   readonly type: "put" | "delete";
   /** The entry after the change. For a deletion, it has the key and revisions but no value. */
   readonly entry: Entry;
@@ -39,6 +47,7 @@ export interface KeyChange {
  * respond in time.
  */
 export interface KeySource {
+  /** Reads all keys under the prefixes at one revision. */
   read(prefixes: readonly string[]): Promise<Snapshot>;
   /**
    * Yields the changes after `revision` in order, and never splits a revision across batches.
@@ -50,7 +59,9 @@ export interface KeySource {
 
 /** The key-value calls and watches of a `Client` or of one of its namespaces. */
 export interface KeyAccess {
+  /** Reads and writes the keys of the namespace. */
   readonly kv: Kv;
+  /** Watches a key or a range, like `client.watch`. */
   watch(selector: KeySelector, options?: WatchOptions): Watcher;
 }
 
@@ -74,7 +85,13 @@ export class ClientKeySource implements KeySource {
    * With `keysOnly`, entries omit their values, which keeps a view small even if the values are
    * large.
    */
-  constructor(client: KeyAccess, options: { readonly keysOnly?: boolean } = {}) {
+  constructor(
+    client: KeyAccess,
+    options: {
+      /** Leaves the values of all entries empty. Defaults to false. */
+      readonly keysOnly?: boolean;
+    } = {},
+  ) {
     this.#client = client;
     this.#keysOnly = rules.read(options).keysOnly ?? false;
   }

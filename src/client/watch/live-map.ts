@@ -11,6 +11,7 @@ import { ClosedError, invalidArgument } from "../errors.ts";
 import type { Entry, KeyChange, KeySource } from "./key-source.ts";
 import { LiveView } from "./live-view.ts";
 
+/** The change callback and the size limit of a `LiveMap`. */
 export interface LiveOptions {
   /** Called with the changed keys after the map has changed, but not for its initial contents. */
   readonly onChange?: (keys: readonly string[]) => void;

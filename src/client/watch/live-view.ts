@@ -16,6 +16,7 @@ import { clientOptionRules } from "../call-options.ts";
 import { hasReason, invalidArgument, isCompacted, RolledBackError } from "../errors.ts";
 import type { Entry, KeyChange, KeySource, Snapshot } from "./key-source.ts";
 
+/** Selects the keys that a `LiveView` mirrors, and limits their size. */
 export interface LiveViewOptions {
   /** The prefixes to mirror. A single watch on their longest common prefix covers all of them. */
   readonly prefixes: readonly string[];
@@ -32,9 +33,13 @@ export interface LiveViewOptions {
   readonly onChange?: (changes: readonly KeyChange[]) => void;
 }
 
+/** The source, clock and logger of a `LiveView`. */
 export interface LiveViewDependencies {
+  /** The source of the keys, usually `new ClientKeySource(client)`. */
   readonly store: KeySource;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives reports of problems. By default, errors become process warnings. */
   readonly log?: Logger;
   /** @internal Called when a read or a watch has failed. It may close the view. */
   readonly onFailure?: (error: unknown) => void;
@@ -115,6 +120,7 @@ export class LiveView implements AsyncDisposable {
     return entries;
   }
 
+  /** Looks up a whole key in memory. Returns undefined if the view does not contain it. */
   get(key: string): Entry | undefined {
     return this.#mapOf(key)?.get(key);
   }
@@ -141,6 +147,7 @@ export class LiveView implements AsyncDisposable {
     await this.#running;
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -7,6 +7,7 @@ import type { ResponseHeader } from "../kv/results.ts";
 
 /** A change to one key. */
 export interface WatchEvent {
+  /** Whether the key was written or removed. An expiry counts as "delete". */
   readonly type: "put" | "delete";
   /**
    * The pair after the change. For a deletion, it has only the key and the revision of the
@@ -18,12 +19,15 @@ export interface WatchEvent {
    * compacted at exactly this event's revision before the event was sent.
    */
   readonly previous: KeyValue | undefined;
+  /** The revision of the change. The events of one transaction share it. */
   readonly revision: number;
 }
 
 /** Events that arrived together, in order. A revision is never split across batches. */
 export interface WatchBatch {
+  /** The member that responded, and the store's revision at that time. */
   readonly header: ResponseHeader;
+  /** The changes, oldest first. */
   readonly events: readonly WatchEvent[];
   /** Everything up to and including this revision has been delivered. */
   readonly revision: number;

@@ -29,6 +29,7 @@ import { headerOf } from "../kv/results.ts";
 import { type WatchBatch, type WatchEvent, watchEvent } from "./watch-event.ts";
 import type { Subscription, WatchMultiplexer } from "./watch-multiplexer.ts";
 
+/** Selects where a watch starts and what it delivers. */
 export interface WatchOptions {
   /**
    * The first revision to deliver, which may be in the past. By default, the watch delivers only
@@ -81,6 +82,11 @@ const watchRules = clientOptionRules<WatchOptions>(
 const maxBufferedEvents = 10_000;
 const eventFilters = { puts: [FilterType.NOPUT], deletes: [FilterType.NODELETE], none: [] };
 
+/**
+ * The events of one watch, created with `client.watch`. It survives reconnects without losing or
+ * repeating events. It throws a `CompactedError` if they have been compacted, and a
+ * `RolledBackError` if the store was restored or replaced.
+ */
 export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   /** Resolves when the server has created the watch. Rejects if the watch ends before that. */
   readonly ready: Promise<void>;
@@ -183,6 +189,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.#end(undefined);
   }
 
+  /** Calls `cancel` at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.cancel();
   }

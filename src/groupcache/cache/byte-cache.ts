@@ -12,10 +12,15 @@ import { SegmentedLru } from "./segmented-lru.ts";
 
 /** Exact statistics since the cache was created. */
 export interface CacheStats {
+  /** The memory in use now, including keys and overhead. */
   readonly bytes: number;
+  /** The number of entries that are cached now. */
   readonly items: number;
+  /** The number of lookups, whether they hit or missed. */
   readonly gets: number;
+  /** The number of lookups that found a usable entry. */
   readonly hits: number;
+  /** The number of entries that were dropped to make room. */
   readonly evictions: number;
 }
 

@@ -20,6 +20,7 @@ export interface PeerDirectory {
   register(address: string, events: PeerDirectoryEvents): Promise<PeerMembership>;
 }
 
+/** The callbacks through which a `PeerDirectory` informs the cache. */
 export interface PeerDirectoryEvents {
   /**
    * Receives the full peer list, which may or may not include this process. Resolves when the cache
@@ -31,14 +32,17 @@ export interface PeerDirectoryEvents {
    * invalidations.
    */
   readonly onGap: () => void;
+  /** The cache's logger, for the directory's own problems. */
   readonly log: Logger;
 }
 
+/** A process's registration in a `PeerDirectory`. */
 export interface PeerMembership {
   /** Removes this process from the peer list. */
   leave(): Promise<void>;
 }
 
+/** Selects the peer list that `discover` joins. */
 export interface DiscoverOptions {
   /** The key prefix of the peer list. All caches with the same service name are peers. */
   readonly service: string;

@@ -61,16 +61,23 @@ export interface DiskFile {
   datasync(): Promise<void>;
   /** Shortens the file, or extends it with zeros. */
   truncate(sizeBytes: number): Promise<void>;
+  /** Resolves to the current length of the file in bytes. */
   size(): Promise<number>;
   /** Resolves to false once the file has been deleted, and to true if it has only been moved. */
   hasName?(): Promise<boolean | undefined>;
+  /** Releases the file descriptor. It does not sync the written data. */
   close(): Promise<void>;
 }
 
+/** The file operations that Portal uses. Tests can implement it to replace the file system. */
 export interface Disk {
+  /**
+   * Opens a file. The "create-exclusive" modes fail if it exists, and the others if it does not.
+   */
   open(path: string, mode: OpenMode): Promise<DiskFile>;
   /** Returns the sorted names in a directory, or an empty list if the directory does not exist. */
   list(folder: string): Promise<string[]>;
+  /** Resolves to true if a file or a directory has this path. */
   exists(path: string): Promise<boolean>;
   /**
    * Creates the directory and its parents with mode 0700. A power failure may undo that, so data

@@ -39,13 +39,17 @@ export interface ConnectionHandler {
   onClose(error: Error | undefined): void;
 }
 
+/** A TCP, TLS or Unix socket connection. Only one write is in flight at a time. */
 export interface Connection {
+  /** Receives the connection's events. The owner must set it as soon as it gets the connection. */
   handler: ConnectionHandler;
   /** The peer's address as "address:port", "[address]:port" or "unix:". */
   readonly remoteAddress: string;
+  /** The address of this end, in the same form as `remoteAddress`. */
   readonly localAddress: string;
   /** The protocol negotiated by ALPN, or "" if there is none. */
   readonly protocol: string;
+  /** True if the connection uses TLS. */
   readonly secure: boolean;
   /**
    * Returns the peer's certificate, or undefined if it presented none or the connection does not
@@ -61,6 +65,7 @@ export interface Connection {
   write(bytes: Uint8Array, keep?: (unsent: Uint8Array) => Uint8Array): boolean;
   /** Stops calls to `onData` until `resume`. */
   pause(): void;
+  /** Continues the calls to `onData` after `pause`. */
   resume(): void;
   /** Sends the pending data and then a FIN. */
   end(): void;
@@ -73,14 +78,19 @@ export interface Connection {
   handOver(seen: Buffer): Duplex;
 }
 
+/** A TCP address or the path of a Unix socket. */
 export interface NetworkAddress {
+  /** A host name or an IP address. Default "127.0.0.1". */
   readonly host?: string;
+  /** The TCP port. For a listener, the default of 0 picks a free port. */
   readonly port?: number;
   /** The path of a Unix socket, used instead of host and port. */
   readonly path?: string;
 }
 
+/** The address and socket settings of `Network.listen`. */
 export interface NetworkListenOptions extends NetworkAddress {
+  /** Maximum number of connections that wait to be accepted. Default 4,096. */
   readonly backlog?: number;
   /**
    * Whether the address belongs to this process alone. Without it, the workers of `node:cluster`
@@ -103,6 +113,7 @@ export interface NetworkListenOptions extends NetworkAddress {
    * protocol.
    */
   readonly alsoPlain?: boolean | undefined;
+  /** Hooks that authorize TLS connections and observe the rejected ones. */
   readonly tlsRules?: TlsRules | undefined;
   /** Idle time before TCP keepalive probes start. Default: 30 s. */
   readonly keepAliveMs?: number | undefined;
@@ -120,7 +131,9 @@ export interface PrivateListenOptions extends NetworkListenOptions {
   readonly proxyBuffer?: Buffer;
 }
 
+/** The address and socket settings of `Network.connect`. */
 export interface NetworkConnectOptions extends NetworkAddress {
+  /** Enables TLS with these options of `node:tls`. Default: plaintext. */
   readonly tls?: tls.ConnectionOptions | undefined;
   /** Cancels the connection attempt when it aborts. */
   readonly signal?: AbortSignal | undefined;
@@ -135,6 +148,7 @@ export interface NetworkConnectOptions extends NetworkAddress {
   readonly proxyBuffer?: Buffer;
 }
 
+/** A bound socket that accepts connections. */
 export interface NetworkListener {
   /** The bound address as "address:port", "[address]:port" or "unix:path". */
   readonly address: string;
@@ -148,6 +162,7 @@ export interface NetworkListener {
   close(): Promise<void>;
 }
 
+/** Opens and accepts connections. Tests can implement it to run protocols in memory. */
 export interface Network {
   /**
    * Starts listening, or rejects if the address cannot be bound. `onConnection` must set the

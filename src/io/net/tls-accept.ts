@@ -24,11 +24,15 @@ export interface TlsRules {
   onRejected?(rejected: RejectedConnection): void;
 }
 
+/** A connection that failed its TLS handshake or that the listener refused. */
 export interface RejectedConnection {
+  /** The client's address and port. */
   readonly remoteAddress: string;
   /** The server name that the client requested (SNI), or "" if it sent none. */
   readonly serverName: string;
+  /** The client's certificate, or undefined if it presented none. */
   readonly certificate: tls.PeerCertificate | undefined;
+  /** The handshake's error, or the text that `refuses` returned. */
   readonly reason: string;
   /**
    * True if the client disconnected without sending anything, as port scanners and load balancers

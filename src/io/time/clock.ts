@@ -1,10 +1,13 @@
 // The clock interface. All code that waits or measures time takes a Clock, so that tests and the
 // simulator can control time.
 
+/** A callback that `Clock.setTimer` has scheduled. */
 export interface Timer {
+  /** Prevents the callback. Does nothing if it has already run. */
   cancel(): void;
 }
 
+/** A source of time and timers. Tests can implement it to control time. */
 export interface Clock {
   /** Returns monotonic milliseconds since an arbitrary origin. The value may be fractional. */
   now(): number;
@@ -14,7 +17,14 @@ export interface Clock {
    * Calls `callback` once, after at least `delayMs`. With `unref`, the timer does not keep the
    * process alive.
    */
-  setTimer(delayMs: number, callback: () => void, options?: { readonly unref?: boolean }): Timer;
+  setTimer(
+    delayMs: number,
+    callback: () => void,
+    options?: {
+      /** Lets the process exit while the timer is pending. Defaults to false. */
+      readonly unref?: boolean;
+    },
+  ): Timer;
 }
 
 /**

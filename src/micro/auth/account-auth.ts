@@ -28,6 +28,7 @@ import type { RuleTable } from "./rule-table.ts";
 import { SecretHasher } from "./secret-hasher.ts";
 import { tokenKeys } from "./token-keys.ts";
 
+/** The signing key and the token lifetimes of an `Auth`. */
 export interface AuthOptions extends TokenTimes {
   /**
    * The key that signs tokens. Pass either a secret string of at least 32 bytes that all services
@@ -61,6 +62,10 @@ export interface AuthRecords {
 
 export const authKinds = { key: Kind.any, tokenTtlMs: Kind.timeout, refreshTtlMs: Kind.timeout };
 
+/**
+ * The base class of `MemoryAuth` and `PortalAuth`, which checks secrets, issues tokens and applies
+ * rules.
+ */
 export class AccountAuth implements Auth {
   readonly name: string;
   readonly #records: AuthRecords;
@@ -144,6 +149,7 @@ export class AccountAuth implements Auth {
     return this.#records.close();
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -9,6 +9,7 @@ import type { Account } from "../call/call.ts";
 import type { Token } from "./auth.ts";
 import { accountSchema } from "./auth-schemas.ts";
 
+/** How long the tokens of an `Auth` stay valid. */
 export interface TokenTimes {
   /** Lifetime of an access token, in milliseconds. Default 600,000. */
   readonly tokenTtlMs?: number;

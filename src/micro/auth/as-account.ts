@@ -8,11 +8,15 @@ import { type Middleware, untilEnded } from "../call/middleware.ts";
 import { asUsageError } from "../usage-error.ts";
 import type { Auth, Token } from "./auth.ts";
 
+/** The account as which `asAccount` authenticates calls. */
 export interface AsAccountOptions {
   /** The source of tokens: an `Auth`, or a client of `authContract`. */
   readonly auth: Pick<Auth, "token">;
+  /** The id with which the account was created. */
   readonly id: string;
+  /** The secret that `Auth.generate` returned for the account. */
   readonly secret: string;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
 }
 

@@ -76,7 +76,7 @@ export async function parseOrThrow<Schema extends z.ZodType>(
 /**
  * The contract of a service that issues tokens, for programs that have neither the signing key nor
  * access to the accounts. An `Auth` can serve as its handlers, and `asAccount` accepts a client of
- * it.
+ * it. Its one endpoint, `token`, takes `Credentials` and returns a `Token`.
  *
  * ```ts
  * const service = new Service(authContract, auth, {

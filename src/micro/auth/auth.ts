@@ -4,18 +4,23 @@
 
 import type { Account } from "../call/call.ts";
 
+/** The properties of an account that `Auth.generate` creates. */
 export interface AccountOptions {
   /** The account's secret, 8 to 72 bytes long. Default: a random secret. */
   readonly secret?: string;
+  /** The scopes that rules match against, such as "admin". Default: none. */
   readonly scopes?: readonly string[];
+  /** The application's own labels. Access tokens carry them, so they must not be secret. */
   readonly metadata?: Readonly<Record<string, string>>;
 }
 
+/** An account that `Auth.generate` has just created. */
 export interface NewAccount extends Account {
   /** The account's secret. It is returned only this once, because only its hash is stored. */
   readonly secret: string;
 }
 
+/** The pair of tokens that `Auth.token` issues. */
 export interface Token {
   /** The token to send with calls, in the header `authorization: Bearer ...`. */
   readonly accessToken: string;
@@ -25,17 +30,30 @@ export interface Token {
   readonly expiresInMs: number;
 }
 
+/** The proof that obtains a token: an account's id and secret, or a refresh token. */
 export type Credentials =
-  | { readonly id: string; readonly secret: string }
-  | { readonly refreshToken: string };
+  | {
+      /** The id with which the account was created. */
+      readonly id: string;
+      /** The secret that `Auth.generate` returned for the account. */
+      readonly secret: string;
+    }
+  | {
+      /** The refresh token of an earlier `Token`. */
+      readonly refreshToken: string;
+    };
 
 /** The target of a call. */
 export interface Resource {
+  /** The name of the called service, such as "greeter". */
   readonly service: string;
+  /** The name of the called endpoint, such as "hello". */
   readonly endpoint: string;
 }
 
+/** Grants or denies a set of callers access to a set of endpoints. */
 export interface Rule {
+  /** A name for the rule, by which it is replaced or deleted. */
   readonly id: string;
   /**
    * The callers that the rule applies to: accounts with this scope, "*" for every account, or null
@@ -81,8 +99,10 @@ export interface Auth {
    * and shortly afterwards in others.
    */
   setRule(rule: Rule): Promise<void>;
+  /** Removes a rule. Succeeds even if it does not exist. */
   deleteRule(id: string): Promise<void>;
   /** Returns all rules, sorted by id. */
   rules(): Promise<readonly Rule[]>;
+  /** Stops background work, such as watching the rules. */
   close(): Promise<void>;
 }

@@ -21,7 +21,15 @@ const rules = new ComponentRules<AuthOptions>("a MemoryAuth", { ...authKinds });
 
 /** Keeps accounts and access rules in the memory of one process. */
 export class MemoryAuth extends AccountAuth {
-  constructor(options: AuthOptions, { clock }: { readonly clock?: Clock } = {}) {
+  constructor(
+    options: AuthOptions,
+    {
+      clock,
+    }: {
+      /** A replacement for the system clock, intended for tests. */
+      readonly clock?: Clock;
+    } = {},
+  ) {
     super("memory", rules.read(options), new MemoryRecords(), clock);
   }
 }

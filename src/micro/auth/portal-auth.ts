@@ -24,6 +24,7 @@ import type { Rule } from "./auth.ts";
 import { ruleSchema } from "./auth-schemas.ts";
 import { RuleTable } from "./rule-table.ts";
 
+/** The signing key, token lifetimes and key prefix of a `PortalAuth`. */
 export interface PortalAuthOptions extends AuthOptions {
   /**
    * The prefix of all keys. Write access to this prefix amounts to control over all permissions.
@@ -32,10 +33,13 @@ export interface PortalAuthOptions extends AuthOptions {
   readonly prefix?: string;
 }
 
+/** The client, clock and logger of a `PortalAuth`. */
 export interface PortalAuthDependencies {
   /** The store's client. Closing the PortalAuth does not close it. */
   readonly client: KeyspaceClient;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives reports of problems. By default, errors become process warnings. */
   readonly log?: Logger;
 }
 

@@ -18,6 +18,7 @@ const healthService = "grpc.health.v1.Health";
 export function requireAccount({
   auth,
 }: {
+  /** Verifies the tokens and decides on access. */
   readonly auth: Pick<Auth, "inspect" | "verify">;
 }): Middleware {
   return async (call, next) => {

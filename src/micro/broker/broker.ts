@@ -2,12 +2,17 @@
 
 import type { Headers } from "../transport/transport.ts";
 
+/** An encoded message, as it is published. */
 export interface BrokerMessage {
+  /** Metadata that is delivered with the message. */
   readonly headers: Headers;
+  /** The encoded payload. */
   readonly body: Uint8Array;
 }
 
+/** A message as a subscriber receives it. */
 export interface BrokerEvent extends BrokerMessage {
+  /** The topic to which the message was published. */
   readonly topic: string;
   /** The message's id, unique within the topic. */
   readonly id: string;
@@ -20,6 +25,7 @@ export interface BrokerEvent extends BrokerMessage {
   ack(): Promise<void>;
 }
 
+/** Controls how a broker's subscriber shares, handles and acknowledges messages. */
 export interface SubscribeOptions {
   /**
    * The queue group to join. Each message goes to one subscriber of the group. Default: this
@@ -40,12 +46,18 @@ export interface SubscribeOptions {
   readonly onError?: (error: unknown, event: BrokerEvent) => void;
 }
 
+/** An active subscriber, as `Broker.subscribe` returns it. */
 export interface Subscription {
+  /** The topic whose messages are delivered. */
   readonly topic: string;
   /** Stops delivery. Resolves when the running handlers have finished. */
   close(): Promise<void>;
 }
 
+/**
+ * Publish/subscribe messaging by topic. `MemoryBroker`, `HttpBroker` and `PortalBroker` implement
+ * it.
+ */
 export interface Broker {
   /** The name of the implementation, such as "memory", "http" or "portal". */
   readonly name: string;
@@ -57,5 +69,6 @@ export interface Broker {
     handler: (event: BrokerEvent) => void | Promise<void>,
     options?: SubscribeOptions,
   ): Promise<Subscription>;
+  /** Closes all subscriptions. Later calls reject with CANCELLED. */
   close(): Promise<void>;
 }

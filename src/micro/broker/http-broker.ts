@@ -23,6 +23,7 @@ import { DirectSender, serviceOf } from "./direct-sender.ts";
 import { checkHandler } from "./handler-errors.ts";
 import { type EventHandler, rejectClosed, subscribeRules } from "./topic-broker.ts";
 
+/** The network and redelivery settings of an `HttpBroker`. */
 export interface HttpBrokerOptions extends ConsumerOptions {
   /**
    * The address that this process's subscribers listen on. Default "127.0.0.1:0", which is
@@ -40,6 +41,7 @@ export interface HttpBrokerOptions extends ConsumerOptions {
   readonly timeoutMs?: number;
 }
 
+/** The registry, transport, clock and logger of an `HttpBroker`. */
 export interface HttpBrokerDependencies {
   /**
    * The registry of subscribers, queried on every publish. A `CachedRegistry` avoids those queries
@@ -48,7 +50,9 @@ export interface HttpBrokerDependencies {
   readonly registry: Registry;
   /** The transport that carries messages. Default: HTTP. */
   readonly transport?: Transport;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives reports of problems. By default, errors become process warnings. */
   readonly log?: Logger;
 }
 
@@ -168,6 +172,7 @@ export class HttpBroker implements Broker {
     await this.#sender.close();
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -9,10 +9,13 @@ import { consumerKinds } from "../topics/consumer.ts";
 import { MemoryTopics } from "../topics/memory-topics.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
+/** The topics, clock and logger of a `MemoryBroker`. */
 export interface MemoryBrokerDependencies {
   /** The topics that hold the messages. Default: a new `MemoryTopics`. */
   readonly topics?: MemoryTopics;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives the failures of handlers. By default, they become process warnings. */
   readonly log?: Logger;
 }
 

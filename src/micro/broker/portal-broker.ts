@@ -12,6 +12,7 @@ import {
 } from "../topics/portal/portal-topics.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
+/** The retention and redelivery settings of a `PortalBroker`. */
 export type PortalBrokerOptions = PortalTopicsOptions & ConsumerOptions;
 
 const rules = new ComponentRules<PortalBrokerOptions & CommonOptions>("a PortalBroker", {

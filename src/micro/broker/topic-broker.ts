@@ -24,8 +24,13 @@ import type {
 } from "./broker.ts";
 import { checkHandler, reportHandlerError } from "./handler-errors.ts";
 
+/** Handles one message of a subscription. Unless `manualAck` is set, returning acknowledges it. */
 export type EventHandler = (event: BrokerEvent) => void | Promise<void>;
 
+/**
+ * The base class of `MemoryBroker` and `PortalBroker`. It stores messages in topics and redelivers
+ * unacknowledged ones.
+ */
 export class TopicBroker implements Broker {
   readonly name: string;
   readonly #options: ConsumerOptions;
@@ -90,6 +95,7 @@ export class TopicBroker implements Broker {
     await Promise.all([...this.#subscriptions].map((subscription) => subscription.close()));
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

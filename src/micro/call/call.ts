@@ -5,6 +5,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { MethodKind } from "../../rpc/grpc/types.ts";
 
+/** A call as handlers and middleware see it. Inside a handler, `currentCall` returns it. */
 export interface Call {
   /**
    * "client" for an outgoing call, "server" for an incoming call, and "subscriber" for a broker
@@ -13,7 +14,9 @@ export interface Call {
   readonly side: "client" | "server" | "subscriber";
   /** The service's name. For a subscriber this is the topic, and `endpoint` is "". */
   readonly service: string;
+  /** The name of the called endpoint, such as "hello". */
   readonly endpoint: string;
+  /** Whether the requests, the responses, both or neither are streamed. */
   readonly kind: MethodKind;
   /** The request message, or an async iterable if the client streams. Middleware may replace it. */
   request: unknown;
@@ -41,9 +44,11 @@ export interface Call {
 
 /** The identity of an authenticated caller. */
 export interface Account {
+  /** The id with which the account was created. */
   readonly id: string;
   /** The scopes that rules match against, such as "admin". */
   readonly scopes: readonly string[];
+  /** The application's own labels. Access tokens carry them, so they must not be secret. */
   readonly metadata: Readonly<Record<string, string>>;
 }
 

@@ -7,6 +7,10 @@ import { Status, type StatusCode, type StatusError } from "../../base/status.ts"
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { ComponentRules } from "../component-rules.ts";
 
+/**
+ * Controls when a client stops calling a failing endpoint of a node. After the pause, one trial
+ * call closes or reopens the circuit.
+ */
 export interface BreakerOptions {
   /** The fraction of failed calls, from 0 to 1, that opens the circuit. Default 0.5. */
   readonly failures?: number;

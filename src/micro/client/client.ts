@@ -13,6 +13,7 @@ import type {
 import type { SelectOptions } from "../selector/selector.ts";
 import type { Headers } from "../transport/transport.ts";
 
+/** The options that every call accepts, including calls with streamed replies. */
 export interface StreamOptions {
   /** Cancels the call, on the server too. */
   readonly signal?: AbortSignal;
@@ -21,6 +22,7 @@ export interface StreamOptions {
    * being handled.
    */
   readonly timeoutMs?: number;
+  /** Request headers, which the handler finds in `call.headers`. */
   readonly headers?: Headers;
   /**
    * Sends the call to the instance at this "host:port". The call uses the transport that the
@@ -29,6 +31,9 @@ export interface StreamOptions {
   readonly address?: string;
   /** The routing key for the hash strategy. Calls with the same key go to the same node. */
   readonly key?: string;
+  /**
+   * Restricts the instances that may take the call. See `byVersion`, `byEndpoint` and `byLabel`.
+   */
   readonly filters?: SelectOptions["filters"];
   /**
    * Whether the call may be retried when its outcome is unknown. Overrides the contract's setting.
@@ -36,6 +41,7 @@ export interface StreamOptions {
   readonly idempotent?: boolean;
 }
 
+/** The options of a call that has a single reply. */
 export interface CallOptions<Result = unknown> extends StreamOptions {
   /**
    * Timeout for each attempt. When it expires, an idempotent call is retried on another instance.
@@ -51,7 +57,9 @@ export interface CallOptions<Result = unknown> extends StreamOptions {
   readonly fallback?: (error: StatusError) => Result | Promise<Result>;
 }
 
+/** The metadata of a value that a client publishes. */
 export interface PublishOptions {
+  /** Metadata that is delivered with the message. */
   readonly headers?: Headers;
 }
 
@@ -72,9 +80,11 @@ export interface Client {
     value: Value,
     options?: PublishOptions,
   ): Promise<void>;
+  /** Closes the client's connections. Its registry and broker stay open. */
   close(): Promise<void>;
 }
 
+/** The parameters of a client method. The request is optional if its type allows undefined. */
 export type CallArguments<Sent, Options> = undefined extends Sent
   ? [request?: Sent, options?: Options]
   : [request: Sent, options?: Options];
@@ -96,6 +106,7 @@ export type ClientMethod<Types extends EndpointTypes> = Types["kind"] extends "u
           options?: StreamOptions,
         ) => AsyncIterable<Types["result"]>;
 
+/** One function for each endpoint of a contract. */
 export type ClientMethods<Types extends TypesByEndpoint> = {
   readonly [Name in keyof Types]: ClientMethod<Types[Name]>;
 };

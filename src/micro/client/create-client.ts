@@ -6,7 +6,10 @@ import { NetworkClient, type NetworkClientOptions } from "./network-client.ts";
 
 /** A typed client that owns its connections and must be closed. */
 export type OwnClient<Types extends TypesByEndpoint> = ClientMethods<Types> &
-  AsyncDisposable & { close(): Promise<void> };
+  AsyncDisposable & {
+    /** Closes the client's connections. Its registry and broker stay open. */
+    close(): Promise<void>;
+  };
 
 /**
  * Creates a client whose methods are the endpoints of `contract`.
@@ -26,6 +29,7 @@ export function createClient<Types extends TypesByEndpoint>(
   contract: Contract<Types>,
   client: Client,
 ): ClientMethods<Types>;
+/** Creates a client with its own connections, which the caller must close. */
 export function createClient<Types extends TypesByEndpoint>(
   contract: Contract<Types>,
   options?: NetworkClientOptions,

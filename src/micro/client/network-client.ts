@@ -29,6 +29,7 @@ import { OutgoingCalls, type OutgoingOptions } from "./outgoing-calls.ts";
 import { ReplayBuffer } from "./replay-buffer.ts";
 import { attemptStream } from "./stream-attempt.ts";
 
+/** The discovery, load balancing and retries of `createClient` and `NetworkClient`. */
 export interface NetworkClientOptions extends OutgoingOptions {
   /**
    * The registry for service discovery. It is not needed if every call specifies an `address`.
@@ -42,6 +43,7 @@ export interface NetworkClientOptions extends OutgoingOptions {
   readonly selector?: Selector | StrategyName;
   /** The transports that the client can use. Default: http, grpc and tcp. */
   readonly transports?: readonly Transport[];
+  /** The codecs for requests and replies, by content type. Default: `standardCodecs`. */
   readonly codecs?: Pick<Codecs, "of">;
   /** The broker that `publish` uses. Closing the client does not close it. */
   readonly broker?: Broker;
@@ -55,7 +57,9 @@ export interface NetworkClientOptions extends OutgoingOptions {
    * 10 s when half of at least 20 calls in 60 s have failed.
    */
   readonly breaker?: BreakerOptions | false;
+  /** The TLS settings and limits of the client's connections. */
   readonly dial?: DialOptions;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
 }
 
@@ -164,6 +168,7 @@ export class NetworkClient implements Client {
     await Promise.all([this.#connections.close(), this.#selector?.close()]);
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

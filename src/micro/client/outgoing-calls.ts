@@ -15,12 +15,14 @@ import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 import type { CallOptions, StreamOptions } from "./client.ts";
 
+/** The options that network clients and local clients share. */
 export interface OutgoingOptions {
   /**
    * Default timeout of a call, including retries. It does not apply to calls with streamed replies.
    * Default 30,000.
    */
   readonly timeoutMs?: number;
+  /** Middleware around every outgoing call, outermost first. */
   readonly middleware?: readonly Middleware[];
   /**
    * Names of headers to forward from the call being handled, such as "authorization". Default:

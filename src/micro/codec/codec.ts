@@ -11,6 +11,7 @@ import type { MessageType } from "../../rpc/grpc/types.ts";
 // biome-ignore lint/suspicious/noExplicitAny: generated codecs take their own partial type
 export type ProtoType = MessageType<any>;
 
+/** Converts between messages and bytes. A call's content type selects the codec on both sides. */
 export interface Codec {
   /** The content type, such as "application/json", in lower case and without parameters. */
   readonly contentType: string;

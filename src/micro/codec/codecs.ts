@@ -21,6 +21,7 @@ export class Codecs {
     return new Codecs([...this.#byType.values(), ...codecs]);
   }
 
+  /** The content types for which the table has a codec. */
   get contentTypes(): string[] {
     return [...this.#byType.keys()];
   }

@@ -5,6 +5,7 @@
 import { isThenable } from "../../base/encoding/strict-json.ts";
 import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 
+/** Configuration values as nested plain objects. */
 export interface ConfigTree {
   readonly [name: string]: unknown;
 }

@@ -18,6 +18,7 @@ import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./
 import { schemasAt } from "./schemas-at.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
 
+/** The validation and logging of `Config.open`. */
 export interface ConfigOptions {
   /** The schema of the whole configuration. A change that violates it is ignored. */
   readonly schema?: StandardSchemaV1;
@@ -72,7 +73,10 @@ export class Config implements AsyncDisposable {
   static async open(
     sources: readonly (ConfigSource | ConfigTree)[],
     rawOptions: ConfigOptions = {},
-    dependencies: { readonly log?: Logger } = {},
+    dependencies: {
+      /** The logger to use if the options have none. Default: process warnings. */
+      readonly log?: Logger;
+    } = {},
   ): Promise<Config> {
     if (!Array.isArray(sources)) {
       throw usageError(
@@ -105,6 +109,7 @@ export class Config implements AsyncDisposable {
     path: string,
     schema: Schema,
   ): StandardSchemaV1.InferOutput<Schema>;
+  /** Returns the value at a dotted path without checking it, or undefined if there is none. */
   get(path: string): unknown;
   get(path: string, schema?: StandardSchemaV1): unknown {
     const value = valueAt(this.#tree, path);
@@ -129,7 +134,10 @@ export class Config implements AsyncDisposable {
   async *watch<Schema extends StandardSchemaV1>(
     path: string,
     schema?: Schema,
-    options: { readonly signal?: AbortSignal } = {},
+    options: {
+      /** Ends the iteration when it aborts. */
+      readonly signal?: AbortSignal;
+    } = {},
   ): AsyncGenerator<StandardSchemaV1.InferOutput<Schema>, void> {
     checkSchema(`The schema for ${path}`, schema);
     const { signal } = options;
@@ -156,6 +164,7 @@ export class Config implements AsyncDisposable {
     await this.#last;
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -31,6 +31,7 @@ import {
 
 /** Receives updates from a source. */
 export interface SourceListener {
+  /** Replaces all values of this source. */
   changed(layer: ConfigLayer): void;
   /** Reports that the source cannot be read. Its previous values stay in effect. */
   failed(error: unknown): void;
@@ -38,6 +39,7 @@ export interface SourceListener {
   warned?(text: string): void;
 }
 
+/** A provider of configuration values. Implement it to add a source to `Config.open`. */
 export interface ConfigSource {
   /** Describes the source in log lines, such as "the file app.yaml". */
   readonly name: string;
@@ -45,6 +47,7 @@ export interface ConfigSource {
   open(listener: SourceListener, signal: AbortSignal): Promise<ConfigLayer>;
 }
 
+/** Controls how `fromFile` polls its file, and whether the file must exist. */
 export interface FileSourceOptions {
   /** If true, a missing file counts as empty. */
   readonly isOptional?: boolean;
@@ -64,7 +67,12 @@ const fileRules = new ComponentRules<FileSourceOptions>("fromFile", {
 export function fromFile(
   file: string | URL,
   rawOptions: FileSourceOptions = {},
-  dependencies: { readonly disk?: Disk; readonly clock?: Clock } = {},
+  dependencies: {
+    /** A replacement for the file system, intended for tests. */
+    readonly disk?: Disk;
+    /** A replacement for the system clock, intended for tests. */
+    readonly clock?: Clock;
+  } = {},
 ): ConfigSource {
   const path = file instanceof URL ? fileURLToPath(file) : file;
   if (typeof path !== "string")
@@ -156,6 +164,7 @@ export function fromFlags(args: readonly string[] = process.argv.slice(2)): Conf
   return { name: "the flags", open: async () => layerOf(texts) };
 }
 
+/** Selects the keys that `fromKeys` reads. */
 export interface KeySourceOptions {
   /**
    * The key prefix. With "/config/greeter/", the key "/config/greeter/http/port" sets http.port.
@@ -163,6 +172,7 @@ export interface KeySourceOptions {
   readonly prefix: string;
   /** Timeout for the initial read, in milliseconds. Default 10,000. */
   readonly timeoutMs?: number;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
 }
 
@@ -180,7 +190,12 @@ export function fromKeys(client: KeyspaceClient, options: KeySourceOptions): Con
 /** @deprecated Use `fromKeys(client, options)`. */
 export function fromKeys(
   options: KeySourceOptions,
-  dependencies: { readonly client: KeyspaceClient; readonly clock?: Clock },
+  dependencies: {
+    /** The client that reads and watches the keys. */
+    readonly client: KeyspaceClient;
+    /** A replacement for the system clock, intended for tests. */
+    readonly clock?: Clock;
+  },
 ): ConfigSource;
 export function fromKeys(first: object, second: object): ConfigSource {
   const options = rules.readArguments("client", first, second);

@@ -35,39 +35,57 @@ export interface EndpointSpec {
  * sides can see different types.
  */
 export interface EndpointTypes {
+  /** Whether the requests, the responses, both or neither are streamed. */
   readonly kind: MethodKind;
   /** The request as the caller sends it. The handler gets it as `received`. */
   readonly sent: unknown;
+  /** The request as the handler gets it. */
   readonly received: unknown;
   /** The response as the handler returns it. The caller gets it as `result`. */
   readonly returned: unknown;
+  /** The response as the caller gets it. */
   readonly result: unknown;
 }
 
 /** The run-time description of an endpoint, used by clients and servers. */
 export interface Endpoint {
+  /** The name of the service that has this endpoint. */
   readonly service: string;
   /** The endpoint's name on the wire. */
   readonly name: string;
+  /** Whether the requests, the responses, both or neither are streamed. */
   readonly kind: MethodKind;
+  /** True if a call with an unknown outcome may be retried. */
   readonly idempotent: boolean;
   /** The content type that clients send. A server accepts any type that it has a codec for. */
   readonly contentType: string;
+  /** The schema that validates requests, if the contract has one. */
   readonly request?: StandardSchemaV1 | undefined;
+  /** The schema that validates responses, if the contract has one. */
   readonly response?: StandardSchemaV1 | undefined;
+  /** The codec of requests, if the contract comes from a protobuf service. */
   readonly requestType?: ProtoType;
+  /** The codec of responses, if the contract comes from a protobuf service. */
   readonly responseType?: ProtoType;
 }
 
+/** The message types of a contract, keyed by endpoint name. */
 export type TypesByEndpoint = Readonly<Record<string, EndpointTypes>>;
 
+/**
+ * A service's name and endpoints, created with `defineService`. The service and its callers share
+ * it and derive their types from it.
+ */
 export interface Contract<Types extends TypesByEndpoint = TypesByEndpoint> {
+  /** The name under which the service is registered and called. */
   readonly name: string;
+  /** The endpoints, keyed by the names of their handlers and client methods. */
   readonly endpoints: { readonly [Name in keyof Types]: Endpoint };
   /** Carries the types at compile time. It is never set. */
   readonly types?: Types;
 }
 
+/** Derives the kind of an endpoint from its `stream` property. */
 export type KindOf<Spec extends EndpointSpec> = Spec["stream"] extends "request"
   ? "client-stream"
   : Spec["stream"] extends "response"
@@ -76,23 +94,32 @@ export type KindOf<Spec extends EndpointSpec> = Spec["stream"] extends "request"
       ? "bidi"
       : "unary";
 
+/** The type that a schema accepts, or undefined without a schema. */
 export type InputOf<Schema> = Schema extends StandardSchemaV1
   ? StandardSchemaV1.InferInput<Schema>
   : undefined;
+/** The type that a schema produces, or undefined without a schema. */
 export type OutputOf<Schema> = Schema extends StandardSchemaV1
   ? StandardSchemaV1.InferOutput<Schema>
   : undefined;
 
+/** Derives the message types of a contract from its schemas. */
 export type TypesOfSpecs<Specs extends Readonly<Record<string, EndpointSpec>>> = {
   readonly [Name in keyof Specs]: {
+    /** Whether the requests, the responses, both or neither are streamed. */
     readonly kind: KindOf<Specs[Name]>;
+    /** The request as the caller sends it. */
     readonly sent: InputOf<Specs[Name]["request"]>;
+    /** The request as the handler gets it. */
     readonly received: OutputOf<Specs[Name]["request"]>;
+    /** The response as the handler returns it. */
     readonly returned: InputOf<Specs[Name]["response"]>;
+    /** The response as the caller gets it. */
     readonly result: OutputOf<Specs[Name]["response"]>;
   };
 };
 
+/** Derives the kind of an endpoint from a protobuf method. */
 export type KindOfMethod<Method extends MethodDefinition> = Method["requestStream"] extends true
   ? Method["responseStream"] extends true
     ? "bidi"
@@ -101,12 +128,18 @@ export type KindOfMethod<Method extends MethodDefinition> = Method["requestStrea
     ? "server-stream"
     : "unary";
 
+/** Derives the message types of a contract from a protobuf service. */
 export type TypesOfDefinition<Service extends ServiceDefinition> = {
   readonly [Name in keyof Service["methods"]]: {
+    /** Whether the requests, the responses, both or neither are streamed. */
     readonly kind: KindOfMethod<Service["methods"][Name]>;
+    /** The request as the caller sends it. */
     readonly sent: MessageInit<Service["methods"][Name]["requestType"]>;
+    /** The request as the handler gets it. */
     readonly received: MessageOf<Service["methods"][Name]["requestType"]>;
+    /** The response as the handler returns it. */
     readonly returned: MessageInit<Service["methods"][Name]["responseType"]>;
+    /** The response as the caller gets it. */
     readonly result: MessageOf<Service["methods"][Name]["responseType"]>;
   };
 };
@@ -126,6 +159,7 @@ export function defineService<const Specs extends Readonly<Record<string, Endpoi
   name: string,
   endpoints: Specs,
 ): Contract<TypesOfSpecs<Specs>>;
+/** Defines a contract from a generated protobuf service, under that service's full name. */
 export function defineService<Service extends ServiceDefinition>(
   definition: Service,
 ): Contract<TypesOfDefinition<Service>>;
@@ -206,6 +240,7 @@ function checkName(what: string, name: string): void {
 
 /** A name with an optional schema for its messages. */
 export interface Topic<Value = unknown> {
+  /** The name that publishers and consumers share, such as "user.created". */
   readonly name: string;
   /** The schema that receivers validate messages against. */
   readonly schema?: StandardSchemaV1<unknown, Value>;

@@ -5,42 +5,58 @@ import { z } from "zod";
 import { defineService } from "../contract/contract.ts";
 
 const stats = z.object({
+  /** Time since the process started. */
   upSeconds: z.number(),
   /** Resident memory of the whole process. */
   memoryBytes: z.number(),
+  /** The part of the JavaScript heap that is in use. */
   heapBytes: z.number(),
+  /** CPU time that the process has used. */
   cpuSeconds: z.number(),
   /** Number of threads, if the operating system reports it. */
   threads: z.number().optional(),
   /** Time spent in garbage collection. */
   gcSeconds: z.number(),
-  /** Number of completed calls and messages. `errors` counts the ones that failed. */
+  /** Number of completed calls and messages. */
   requests: z.number(),
+  /** Number of calls and messages that failed. */
   errors: z.number(),
+  /** Number of calls and messages in flight. */
   running: z.number(),
 });
 
 const span = z.object({
   /** The endpoint, such as "greeter/hello", or the topic. */
   name: z.string(),
+  /** When the call began, in ISO 8601 format. */
   startedAt: z.string(),
+  /** The time from the start to the end of the call. */
   durationMs: z.number(),
   /** The status name, such as "OK" or "NOT_FOUND". */
   code: z.string(),
+  /** The caller's address. */
   peer: z.string(),
   /** The caller's account id, if the call was authenticated. */
   account: z.string().optional(),
   /** The trace id from the caller's `traceparent` header. */
   traceId: z.string().optional(),
+  /** The id of the caller's span, from the same header. */
   parentId: z.string().optional(),
 });
 
 const count = z.int().min(0).max(10_000).default(100);
 
+/** The resource usage and call counts of one process. */
 export type DebugStats = z.output<typeof stats>;
+/** The record of one finished call or handled message. */
 export type DebugSpan = z.output<typeof span>;
 
-/** The contract of the debug service, which exposes an instance's statistics, calls and log. */
+/**
+ * The contract of the debug service, which exposes an instance's statistics, calls and log. Its
+ * endpoint `stats` returns `DebugStats`, `trace` takes `{ count }` and returns a list of
+ * `DebugSpan`, and `log` takes a `LogRequest` and streams lines. `count` defaults to 100 and is at
+ * most 10,000.
+ */
 export const debugContract = defineService("debug", {
   stats: { response: stats, idempotent: true },
   /** Returns the last `count` calls, oldest first. */
@@ -60,8 +76,12 @@ export const debugContract = defineService("debug", {
   },
 });
 
+/** Selects the lines that `Debug.readLog` yields. */
 export type LogRequest = {
+  /** Maximum number of past lines, counted from the newest. */
   readonly count: number;
+  /** Omits the lines that are older than this many milliseconds. Default: no limit. */
   readonly sinceMs?: number | undefined;
+  /** Whether to continue with new lines after the past ones. */
   readonly follow: boolean;
 };

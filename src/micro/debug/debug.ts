@@ -12,6 +12,7 @@ import { CallRecorder } from "./call-recorder.ts";
 import type { DebugSpan, DebugStats, LogRequest } from "./debug-contract.ts";
 import { RecentLines } from "./recent-lines.ts";
 
+/** Controls how much history a `Debug` keeps, and where its log goes. */
 export interface DebugOptions {
   /** Number of log lines to keep. Default 1,000. */
   readonly linesMax?: number;
@@ -51,7 +52,12 @@ export class Debug {
 
   constructor(
     options: DebugOptions = {},
-    { clock = systemClock }: { readonly clock?: Clock } = {},
+    {
+      clock = systemClock,
+    }: {
+      /** A replacement for the system clock, intended for tests. */
+      readonly clock?: Clock;
+    } = {},
   ) {
     const { linesMax = 1_000, spansMax = 1_000, write } = rules.read(options);
     this.#calls = new CallRecorder(spansMax, clock);
@@ -75,6 +81,7 @@ export class Debug {
     return this.#calls.middleware;
   }
 
+  /** Returns the process's resource usage and the call counts. */
   stats(): DebugStats {
     const { residentBytes, heapUsedBytes, cpuSeconds, threads } = readProcessStats();
     const { requests, errors, running } = this.#calls;
@@ -91,7 +98,13 @@ export class Debug {
     };
   }
 
-  trace({ count }: { readonly count: number }): DebugSpan[] {
+  /** Returns the most recent calls, oldest first. */
+  trace({
+    count,
+  }: {
+    /** Maximum number of calls to return. */
+    readonly count: number;
+  }): DebugSpan[] {
     return this.#calls.spans.last(count);
   }
 

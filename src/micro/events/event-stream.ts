@@ -20,6 +20,7 @@ import {
 import { DeliveryLoop, handling } from "../topics/delivery-loop.ts";
 import type { StartAt } from "../topics/topics.ts";
 
+/** The group, start position and redelivery settings of `Events.consume`. */
 export interface ConsumeOptions extends ConsumerOptions {
   /**
    * The consumer group to join. Its members share the events, and it resumes from its last
@@ -32,15 +33,24 @@ export interface ConsumeOptions extends ConsumerOptions {
   readonly signal?: AbortSignal;
 }
 
+/** A delivered event with its decoded value. */
 export interface ConsumedEvent<Value> extends Delivery {
+  /** The published value, checked against the topic's schema if it has one. */
   readonly value: Value;
 }
 
+/**
+ * Handles one event for `EventStream.run`. Returning acknowledges it, and throwing causes a retry.
+ */
 export type ConsumeHandler<Value> = (
   event: ConsumedEvent<Value>,
-  context: { readonly signal: AbortSignal },
+  context: {
+    /** Aborts if the handler is still running `drainMs` after the stream began to stop. */
+    readonly signal: AbortSignal;
+  },
 ) => unknown;
 
+/** The concurrency, shutdown and error handling of `EventStream.run`. */
 export interface RunOptions {
   /** Stops `run` when it aborts, as SIGTERM does. */
   readonly signal?: AbortSignal;
@@ -96,6 +106,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     else this.#signal?.addEventListener("abort", this.#onAbort, { once: true });
   }
 
+  /** Yields events, which the loop must acknowledge. Leaving the loop closes the stream. */
   async *[Symbol.asyncIterator](): AsyncGenerator<ConsumedEvent<Value>, void> {
     try {
       for (;;) {
@@ -150,6 +161,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     return markHandled(this.#stopRun?.() ?? this.#closeConsumer());
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -36,11 +36,13 @@ import { readListen } from "../transport/transport-rules.ts";
 import { EndpointCatalog } from "./endpoint-catalog.ts";
 import { forwardHeaders } from "./forward-headers.ts";
 
+/** Controls where a `Gateway` listens and which services it exposes. */
 export interface GatewayOptions {
   /** The registry for service discovery. Closing the gateway does not close it. */
   readonly registry: Registry;
   /** The address to listen on. Default "127.0.0.1:0". */
   readonly address?: string;
+  /** The TLS settings and limits of a listener. */
   readonly listen?: ListenOptions;
   /**
    * Decides which services are reachable through the gateway. If it throws, the error is logged and
@@ -59,6 +61,7 @@ export interface GatewayOptions {
   readonly pages?: StatusPagesOptions;
   /** How long `close` waits for in-flight calls, in milliseconds. Default 5,000. */
   readonly drainMs?: number;
+  /** Receives reports of problems. By default, errors become process warnings. */
   readonly log?: Logger;
 }
 
@@ -120,6 +123,7 @@ export class Gateway implements CallHandler {
     return this.#listener?.address ?? "";
   }
 
+  /** True from the time that the gateway listens until it begins to close. */
   get isHealthy(): boolean {
     return this.#listener !== undefined;
   }
@@ -135,6 +139,10 @@ export class Gateway implements CallHandler {
     }
   }
 
+  /**
+   * Stops listening, gives in-flight calls `drainMs` to finish, and closes the connections to
+   * services.
+   */
   async close(): Promise<void> {
     // Wait for a start in progress, so that its resources can be closed. `start` reports its own
     // failure.
@@ -145,6 +153,7 @@ export class Gateway implements CallHandler {
     await Promise.all([this.#catalog.close(), this.#client.close(), this.#pages?.close()]);
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -21,8 +21,11 @@ import type { Contract, Endpoint, Topic, TypesByEndpoint } from "../contract/con
 import { type Handlers, HandlerTable, type ServerOptions } from "../server/handler-table.ts";
 import { LocalServices } from "./local-services.ts";
 
+/** Connects a `LocalClient` to the servers in its process. */
 export interface LocalClientOptions extends OutgoingOptions {
+  /** The table that the local clients and servers share. */
   readonly services: LocalServices;
+  /** The broker that `publish` uses. Closing the client does not close it. */
   readonly broker?: Broker;
 }
 
@@ -72,6 +75,7 @@ export class LocalClient implements Client {
 
   async close(): Promise<void> {}
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

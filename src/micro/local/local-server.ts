@@ -10,9 +10,13 @@ import type { Server, SubscriberOptions } from "../server/server.ts";
 import { Subscribers } from "../server/subscribers.ts";
 import type { LocalServices } from "./local-services.ts";
 
+/** Connects a `LocalServer` to the clients in its process. */
 export interface LocalServerOptions extends ServerOptions {
+  /** The table that the local clients and servers share. */
   readonly services: LocalServices;
+  /** The broker that `subscribe` uses. Stopping the server does not close it. */
   readonly broker?: Broker;
+  /** Receives the failures of handlers. By default, they become process warnings. */
   readonly log?: Logger;
 }
 
@@ -62,6 +66,7 @@ export class LocalServer implements Server {
     await this.#subscribers.stop();
   }
 
+  /** Calls `stop` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }

@@ -33,7 +33,12 @@ export class LocalServices {
   find(
     service: string,
     endpoint: string,
-  ): { readonly table: HandlerTable; readonly served: Served } {
+  ): {
+    /** All handlers of the server that was found. */
+    readonly table: HandlerTable;
+    /** An endpoint together with its handler. */
+    readonly served: Served;
+  } {
     const table = this.#tables.get(service)?.at(-1);
     if (table === undefined) {
       const names = [...this.#tables.keys()].sort().join(", ") || "none";

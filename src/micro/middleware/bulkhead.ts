@@ -8,6 +8,7 @@ import { abortReason } from "../call/call-deadline.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
 import { ComponentRules } from "../component-rules.ts";
 
+/** The concurrency and queue limits of `bulkhead`. */
 export interface BulkheadOptions {
   /** Maximum number of concurrent calls per endpoint. Default 10. */
   readonly running?: number;

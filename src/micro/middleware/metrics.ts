@@ -6,6 +6,7 @@ import { hint, Kind } from "../../base/options/option-rules.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import { ComponentRules } from "../component-rules.ts";
 
+/** The registry and histogram buckets of `metrics`. */
 export interface MetricsOptions {
   /** The prom-client registry to add the metrics to. Default: its global registry. */
   readonly register?: Registry;

@@ -8,7 +8,9 @@ import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
 import { ComponentRules } from "../component-rules.ts";
 
+/** The token bucket of `rateLimit`, which counts within one process. */
 export interface RateLimitOptions {
+  /** The sustained number of calls per second for each key. */
   readonly perSecond: number;
   /** Maximum number of calls in a burst. Default: `perSecond`, but at least 1. */
   readonly burst?: number;
@@ -17,6 +19,7 @@ export interface RateLimitOptions {
    * same key share a limit. Default: one limit per endpoint.
    */
   readonly by?: (call: Call) => string | Promise<string>;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
 }
 

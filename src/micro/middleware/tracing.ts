@@ -18,6 +18,7 @@ import { formatTraceParent, parseTraceParent } from "../../base/text/trace-paren
 import type { Call } from "../call/call.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
 
+/** Selects the OpenTelemetry tracer of `tracing`. */
 export interface TracingOptions {
   /** The tracer that creates the spans. Default: one from the global provider. */
   readonly tracer?: Tracer;

@@ -14,6 +14,7 @@ import type { WatchOptions } from "./event-hub.ts";
 import { describeRegistry } from "./not-found.ts";
 import type { RegisterOptions, Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 
+/** Limits the age and the number of the records in a `CachedRegistry`. */
 export interface CachedRegistryOptions {
   /**
    * How long cached records are served while the registry is unreachable, in milliseconds. Default
@@ -32,9 +33,13 @@ export interface CachedRegistryOptions {
   readonly servicesMax?: number;
 }
 
+/** The underlying registry, clock and logger of a `CachedRegistry`. */
 export interface CachedRegistryDependencies {
+  /** The registry whose records are cached. Closing the cache closes it too. */
   readonly registry: Registry;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives reports of background failures. By default, nothing is logged. */
   readonly log?: Logger;
 }
 
@@ -156,6 +161,7 @@ export class CachedRegistry implements Registry {
     await this.#registry.close();
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

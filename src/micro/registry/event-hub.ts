@@ -6,11 +6,13 @@ import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Registry, RegistryEvent } from "./registry.ts";
 
+/** The `service` and `signal` options of `Registry.watch`. */
 export type WatchOptions = NonNullable<Parameters<Registry["watch"]>[0]>;
 
 /** Maximum number of events queued per watch. */
 const maxEvents = 100_000;
 
+/** Distributes registry events to watches, each of which has a bounded queue. */
 export class EventHub {
   readonly #feeds = new Set<EventFeed>();
 
@@ -27,11 +29,13 @@ export class EventHub {
     return feed;
   }
 
+  /** Queues an event for every matching watch. Does nothing for undefined. */
   send(event: RegistryEvent | undefined): void {
     if (event === undefined) return;
     for (const feed of this.#feeds) feed.push(event);
   }
 
+  /** Ends all current watches. */
   close(): void {
     for (const feed of [...this.#feeds]) feed.end();
   }
@@ -54,10 +58,12 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
     else options.signal?.addEventListener("abort", this.#end, { once: true });
   }
 
+  /** True once the feed accepts no more events. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
+  /** Queues an event of the watched service. A full queue ends the feed with RESOURCE_EXHAUSTED. */
   push(event: RegistryEvent): void {
     const { service } = this.#options;
     if (this.#isOver || (service !== undefined && service !== event.service.name)) return;
@@ -100,6 +106,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
     return { done: true, value: undefined };
   }
 
+  /** Returns this object, so all loops share one position. */
   [Symbol.asyncIterator](): this {
     return this;
   }

@@ -23,6 +23,7 @@ import type { RegisterOptions, Registry, RegistryEvent, ServiceRecord } from "./
 import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
 import { ServiceTable } from "./service-table.ts";
 
+/** The network settings and limits of an `MdnsRegistry`. */
 export interface MdnsRegistryOptions extends MdnsOptions {
   /**
    * How long to wait for responses when a service is not known yet, in milliseconds. Default 500.
@@ -32,8 +33,11 @@ export interface MdnsRegistryOptions extends MdnsOptions {
   readonly nodesMax?: number;
 }
 
+/** The clock and logger of an `MdnsRegistry`. */
 export interface MdnsRegistryDependencies {
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives reports of background failures. By default, nothing is logged. */
   readonly log?: Logger;
 }
 
@@ -146,6 +150,7 @@ export class MdnsRegistry implements Registry {
     await this.#socket?.then((socket) => socket.close()).catch(() => undefined);
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

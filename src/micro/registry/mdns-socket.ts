@@ -7,6 +7,7 @@ import { Server } from "bonjour-service/dist/lib/mdns-server.js";
 import { Status, StatusError } from "../../base/status.ts";
 import { createMulticastSocket } from "../../io/net/udp.ts";
 
+/** Selects where multicast DNS packets are sent and received. */
 export interface MdnsOptions {
   /**
    * The address of the network interface to use. With 127.0.0.1, traffic stays on this machine.

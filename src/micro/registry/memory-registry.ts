@@ -38,7 +38,12 @@ export class MemoryRegistry implements Registry {
   #isClosed = false;
 
   /** Without `services`, the registry has its own private state. */
-  constructor(options: { readonly services?: MemoryServices } = {}) {
+  constructor(
+    options: {
+      /** The state to share with other registries, which then see each other's nodes. */
+      readonly services?: MemoryServices;
+    } = {},
+  ) {
     this.#services = rules.read(options).services ?? new MemoryServices();
   }
 
@@ -81,6 +86,7 @@ export class MemoryRegistry implements Registry {
     for (const feed of [...this.#feeds]) feed.end();
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

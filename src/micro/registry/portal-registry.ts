@@ -21,6 +21,7 @@ import type { RegisterOptions, Registry, RegistryEvent, ServiceRecord } from "./
 import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
 import { byVersion, changeOf } from "./service-table.ts";
 
+/** The key prefix and default TTL of a `PortalRegistry`. */
 export interface PortalRegistryOptions {
   /** The prefix of all keys. Default "/micro/registry/", as in go-micro. */
   readonly prefix?: string;
@@ -28,10 +29,13 @@ export interface PortalRegistryOptions {
   readonly ttlMs?: number;
 }
 
+/** The client, clock and logger of a `PortalRegistry`. */
 export interface PortalRegistryDependencies {
   /** The store's client. Closing the registry does not close it. */
   readonly client: KeyspaceClient;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives reports of background failures. By default, nothing is logged. */
   readonly log?: Logger;
 }
 
@@ -180,6 +184,7 @@ export class PortalRegistry implements Registry {
     );
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

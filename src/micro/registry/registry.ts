@@ -13,33 +13,48 @@ export interface ServiceNode {
 
 /** Describes an endpoint for people and tools. */
 export interface EndpointRecord {
+  /** The endpoint's name on the wire. */
   readonly name: string;
   /** The request's JSON Schema, if the contract provides one. */
   readonly request?: unknown;
+  /** The response's JSON Schema, if the contract provides one. */
   readonly response?: unknown;
+  /** The endpoint's labels. Portal's servers set `kind`, and `idempotent` if it applies. */
   readonly metadata: Readonly<Record<string, string>>;
 }
 
 /** One version of a service, with its nodes. */
 export interface ServiceRecord {
+  /** The name under which the service is registered and called. */
   readonly name: string;
+  /** The version that these nodes run, which `byVersion` matches. */
   readonly version: string;
+  /** Labels of the whole version. A server's `metadata` option goes to its node instead. */
   readonly metadata: Readonly<Record<string, string>>;
+  /** The endpoints that this version serves. */
   readonly endpoints: readonly EndpointRecord[];
+  /** The running instances of this version. */
   readonly nodes: readonly ServiceNode[];
 }
 
+/** Controls how long a registration outlives its process. */
 export interface RegisterOptions {
   /** How long the nodes stay listed after their process dies, in milliseconds. Default 10,000. */
   readonly ttlMs?: number;
 }
 
+/** A change that `Registry.watch` reports. */
 export interface RegistryEvent {
+  /** Whether the nodes have joined, changed or left. */
   readonly type: "create" | "update" | "delete";
   /** The service, with only the nodes that the event concerns. */
   readonly service: ServiceRecord;
 }
 
+/**
+ * Service discovery, with records in go-micro's shape. `PortalRegistry`, `MdnsRegistry` and
+ * `MemoryRegistry` implement it.
+ */
 export interface Registry {
   /**
    * The name of the implementation, such as "memory", "mdns" or "portal". It appears in "not found"
@@ -70,7 +85,9 @@ export interface Registry {
    * the missed changes. Ends when `signal` aborts.
    */
   watch(options?: {
+    /** Reports only the changes of this service. Default: all services. */
     readonly service?: string;
+    /** Ends the iteration when it aborts. */
     readonly signal?: AbortSignal;
   }): AsyncIterable<RegistryEvent>;
   /** Closes the registry and deregisters the nodes that were registered through it. */

@@ -7,6 +7,7 @@ import type { ServiceNode, ServiceRecord } from "./registry.ts";
 
 /** A record with exactly one node. */
 export interface NodeRecord extends ServiceRecord {
+  /** The one instance that the record describes. */
   readonly nodes: readonly [ServiceNode];
 }
 

@@ -14,6 +14,7 @@ interface Service {
 
 const nothing: readonly ServiceRecord[] = Object.freeze([]);
 
+/** An in-memory table of services and their nodes. */
 export class ServiceTable {
   readonly #services = new Map<string, Service>();
 
@@ -35,6 +36,7 @@ export class ServiceTable {
     return event;
   }
 
+  /** Removes a node. Returns the resulting event, or undefined if it was not listed. */
   delete(name: string, id: string): RegistryEvent | undefined {
     const service = this.#services.get(name);
     const old = service?.nodes.get(id);
@@ -45,6 +47,7 @@ export class ServiceTable {
     return changeOf(old, undefined);
   }
 
+  /** Looks up one node by its service's name and its id. */
   node(name: string, id: string): NodeRecord | undefined {
     return this.#services.get(name)?.nodes.get(id);
   }
@@ -57,6 +60,7 @@ export class ServiceTable {
     return service.versions;
   }
 
+  /** Returns one record for each node of a service, across all versions. */
   nodes(name: string): readonly NodeRecord[] {
     return [...(this.#services.get(name)?.nodes.values() ?? [])];
   }

@@ -13,12 +13,15 @@ import { isPermanent } from "../store/store-errors.ts";
 import { describeRegistry } from "./not-found.ts";
 import type { Registry } from "./registry.ts";
 
+/** Limits how long `waitForServices` waits. */
 export interface WaitOptions {
   /** Maximum time to wait, in milliseconds. Default 60,000. */
   readonly timeoutMs?: number | undefined;
+  /** Ends the wait with CANCELLED when it aborts. */
   readonly signal?: AbortSignal | undefined;
   /** The logger that periodically reports the missing services. */
   readonly log?: Logger | undefined;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock | undefined;
 }
 

@@ -3,6 +3,10 @@
 
 import type { ServiceRecord } from "../registry/registry.ts";
 
+/**
+ * Restricts the nodes that a call may use. It returns one version of a service with only the
+ * matching nodes, or undefined if none matches.
+ */
 export type Filter = (service: ServiceRecord) => ServiceRecord | undefined;
 
 /** Selects the nodes of this version. */

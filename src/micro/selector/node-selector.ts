@@ -13,17 +13,20 @@ import { NodeState } from "./node-state.ts";
 import type { Mark, SelectOptions, Selector } from "./selector.ts";
 import { type Strategy, type StrategyName, strategies } from "./strategies.ts";
 
+/** Controls how a `NodeSelector` balances calls. */
 export interface NodeSelectorOptions {
   /** The load-balancing strategy. Default "random". */
   readonly strategy?: StrategyName | Strategy;
 }
 
+/** The registry, clock and randomness of a `NodeSelector`. */
 export interface NodeSelectorDependencies {
   /**
    * The source of nodes. A remote registry is wrapped in a cache. Closing the selector does not
    * close it.
    */
   readonly registry: Registry;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
   /** Returns a random number in [0, 1). */
   readonly random?: () => number;
@@ -114,6 +117,7 @@ export class NodeSelector implements Selector {
     this.#pools.clear();
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

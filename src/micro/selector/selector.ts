@@ -3,6 +3,7 @@
 import type { StatusError } from "../../base/status.ts";
 import type { ServiceNode, ServiceRecord } from "../registry/registry.ts";
 
+/** Restricts or directs the choice of a node for one call. */
 export interface SelectOptions {
   /** Filters that a node must all pass. See `byVersion`, `byEndpoint` and `byLabel`. */
   readonly filters?: readonly ((service: ServiceRecord) => ServiceRecord | undefined)[];
@@ -15,9 +16,20 @@ export interface SelectOptions {
 
 /** Reports a call's progress on a node. Each "started" is followed by one "ended". */
 export type Mark =
-  | { readonly type: "started" }
-  | { readonly type: "ended"; readonly latencyMs: number; readonly error?: StatusError };
+  | {
+      /** The call is being sent to the node. */
+      readonly type: "started";
+    }
+  | {
+      /** The call has finished, successfully or not. */
+      readonly type: "ended";
+      /** How long the call took on this node. */
+      readonly latencyMs: number;
+      /** The failure, if the call did not succeed. */
+      readonly error?: StatusError;
+    };
 
+/** Chooses the node for each call. `NodeSelector` is the default implementation. */
 export interface Selector {
   /**
    * Returns a function that yields a node on each call. It avoids repeats while untried nodes
@@ -31,5 +43,6 @@ export interface Selector {
   mark(service: string, node: ServiceNode, mark: Mark): void;
   /** Discards everything that `mark` recorded for the service. */
   reset(service: string): void;
+  /** Releases the selector's watches and statistics. */
   close(): Promise<void>;
 }

@@ -6,7 +6,9 @@ import type { ServiceNode } from "../registry/registry.ts";
 
 /** A node that may be chosen, with its call statistics. */
 export interface Candidate {
+  /** The instance as the registry lists it. */
   readonly node: ServiceNode;
+  /** The number of this selector's calls that are in flight on the node. */
   readonly callsUnderWay: number;
   /**
    * Moving average of the latency, or undefined if it is not known. A failure counts as at least
@@ -21,7 +23,9 @@ export interface Candidate {
   readonly idHash: number;
 }
 
+/** The inputs of a `Strategy` besides the candidates. */
 export interface StrategyContext {
+  /** The current time on the selector's monotonic clock. */
   readonly nowMs: number;
   /** Returns a random number in [0, 1). */
   readonly random: () => number;
@@ -35,6 +39,11 @@ export type Strategy = <C extends Candidate>(
   context: StrategyContext,
 ) => C;
 
+/**
+ * A built-in load-balancing strategy. "random" picks any node, and "roundRobin" the least recently
+ * chosen one. Of two random nodes, "leastLoaded" picks the one with fewer calls in flight, and
+ * "latency" the faster one. "hash" sends calls with the same `key` to the same node.
+ */
 export type StrategyName = "random" | "roundRobin" | "leastLoaded" | "latency" | "hash";
 
 /**

@@ -23,6 +23,7 @@ import { asPossiblyExecuted } from "../transport/calls/call-error.ts";
 import type { Headers } from "../transport/transport.ts";
 import { classifyHandlerError } from "./classify-handler-error.ts";
 
+/** The options that network servers, local servers and test clients share. */
 export interface ServerOptions {
   /** Middleware around every handler and subscriber, outermost first. */
   readonly middleware?: readonly Middleware[];
@@ -58,26 +59,37 @@ export type Handler<Types extends EndpointTypes> = (
   ? AsyncIterable<Types["returned"]>
   : HandlerResult<Types["returned"]>;
 
+/** One handler for each endpoint of a contract. */
 export type Handlers<Types extends TypesByEndpoint> = {
   readonly [Name in keyof Types]: Handler<Types[Name]>;
 };
 
+/** A handler whose message types are not known at compile time. */
 type AnyHandler = (request: unknown, call: Call) => unknown;
 
+/** An endpoint together with its handler. */
 export interface Served {
+  /** The endpoint's description from its contract. */
   readonly endpoint: Endpoint;
+  /** The application's function that answers the calls. */
   readonly handler: AnyHandler;
 }
 
 /** The metadata of an incoming request. */
 export interface IncomingCall {
+  /** The request headers that the caller sent. */
   readonly headers: Headers;
+  /** The caller's remaining time, or Infinity for no limit. */
   readonly timeoutMs: number;
+  /** Aborts when the caller cancels or the deadline passes. */
   readonly signal: AbortSignal;
+  /** The caller's address. */
   readonly peer: string;
 }
 
+/** The clock and logger of a `HandlerTable`. */
 export interface HandlerTableDependencies {
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
   /** The logger for handler errors. Default: they are emitted as process warnings. */
   readonly log?: Logger | undefined;
@@ -100,6 +112,7 @@ export function checkHandlers<Types extends TypesByEndpoint>(
   }
 }
 
+/** A server's handlers, with the middleware and validation around them. */
 export class HandlerTable {
   readonly #services = new Map<string, Map<string, Served>>();
   readonly #contracts: Contract[] = [];
@@ -120,10 +133,12 @@ export class HandlerTable {
     this.#unlogged = new HandlerErrors(this.#clock);
   }
 
+  /** True while `callsMax` calls are in flight. */
   get isFull(): boolean {
     return this.#running >= this.#maxCalls;
   }
 
+  /** The contracts of the services that have been added. */
   get contracts(): readonly Contract[] {
     return this.#contracts;
   }
@@ -146,6 +161,7 @@ export class HandlerTable {
     this.#contracts.push(contract);
   }
 
+  /** Looks up a handler. Returns undefined if the service or the endpoint is unknown. */
   find(service: string, endpoint: string): Served | undefined {
     return this.#services.get(service)?.get(endpoint);
   }
@@ -158,7 +174,12 @@ export class HandlerTable {
     served: Served,
     incoming: IncomingCall,
     request: unknown,
-  ): Promise<{ readonly reply: unknown; readonly headers: Headers }> {
+  ): Promise<{
+    /** The handler's result, which is an async iterable if replies are streamed. */
+    readonly reply: unknown;
+    /** The reply headers that the handler and the middleware have set. */
+    readonly headers: Headers;
+  }> {
     if (this.#running >= this.#maxCalls) {
       const text = `The server has reached its limit of ${this.#maxCalls} calls in flight: try again later`;
       throw new StatusError(Status.UNAVAILABLE, text);

@@ -32,6 +32,7 @@ import { Registration, type RegistrationOptions } from "./registration.ts";
 import type { Server, SubscriberOptions } from "./server.ts";
 import { Subscribers } from "./subscribers.ts";
 
+/** Controls where a server listens, what it registers and how it stops. */
 export interface NetworkServerOptions extends ServerOptions, RegistrationOptions {
   /**
    * The registry to register in. Without one, callers need the server's address. Stopping the
@@ -40,6 +41,7 @@ export interface NetworkServerOptions extends ServerOptions, RegistrationOptions
   readonly registry?: Registry;
   /** The transport to listen on. Default: http. */
   readonly transport?: Transport;
+  /** The codecs for requests and replies, by content type. Default: `standardCodecs`. */
   readonly codecs?: Codecs;
   /** The broker that `subscribe` uses. Stopping the server does not close it. */
   readonly broker?: Broker;
@@ -53,6 +55,7 @@ export interface NetworkServerOptions extends ServerOptions, RegistrationOptions
    * a reachable address.
    */
   readonly advertise?: string;
+  /** The TLS settings and limits of a listener. */
   readonly listen?: ListenOptions;
   /**
    * The instance's id. If two instances share an id, the later one is listed. Default: the
@@ -61,6 +64,7 @@ export interface NetworkServerOptions extends ServerOptions, RegistrationOptions
   readonly id?: string;
   /** The version to register. Default "latest". */
   readonly version?: string;
+  /** Labels to register for this instance, which `byLabel` matches. Default: none. */
   readonly metadata?: Readonly<Record<string, string>>;
   /**
    * The delay between deregistering and rejecting new calls, which lets clients notice the change.
@@ -69,6 +73,7 @@ export interface NetworkServerOptions extends ServerOptions, RegistrationOptions
   readonly propagateMs?: number;
   /** How long `stop` waits for in-flight calls, in milliseconds. Default 5,000. */
   readonly drainMs?: number;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
   /** The logger. Default: the log of `debug`, or else process warnings for problems. */
   readonly log?: Logger;
@@ -182,6 +187,7 @@ export class NetworkServer implements Server {
     await this.#close(drainMs);
   }
 
+  /** Calls `stop` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }

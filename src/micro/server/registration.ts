@@ -5,6 +5,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { RegisterOptions, Registry, ServiceRecord } from "../registry/registry.ts";
 
+/** The health check that decides whether a server stays registered. */
 export interface RegistrationOptions extends RegisterOptions {
   /**
    * The health check. If it returns false or rejects, the server is deregistered until the check

@@ -5,6 +5,7 @@ import type { Call } from "../call/call.ts";
 import type { Contract, Topic, TypesByEndpoint } from "../contract/contract.ts";
 import type { Handlers } from "./handler-table.ts";
 
+/** Controls how a server's subscriber shares and handles messages. */
 export interface SubscriberOptions {
   /**
    * The queue group to join. Each message goes to one subscriber of the group. Default: this
@@ -15,6 +16,7 @@ export interface SubscriberOptions {
   readonly handlersMax?: number;
 }
 
+/** Handles calls and broker messages. Add all services before starting it. */
 export interface Server {
   /** The server's address, or "" before it has started. */
   readonly address: string;

@@ -16,8 +16,10 @@ import { NetworkServer, type NetworkServerOptions } from "../server/network-serv
 import type { Server, SubscriberOptions } from "../server/server.ts";
 import { openStatusPages, type StatusPages, type StatusPagesOptions } from "./status-pages.ts";
 
+/** A hook in the startup or shutdown of a `Service`, which waits for it to finish. */
 export type ServiceStep = () => void | Promise<void>;
 
+/** Adds dependencies, lifecycle hooks and status endpoints to the options of a server. */
 export interface ServiceOptions extends NetworkServerOptions {
   /**
    * Services that must be in the `registry` before this one starts. Services that depend on each
@@ -32,6 +34,10 @@ export interface ServiceOptions extends NetworkServerOptions {
    * Runs before the service listens and registers. Use it to open the resources that handlers need.
    */
   readonly beforeStart?: ServiceStep;
+  /**
+   * Runs once the service listens and is registered. If it fails, the service stops and `start`
+   * rejects.
+   */
   readonly afterStart?: ServiceStep;
   /** Runs when stopping begins, while the service is still registered. */
   readonly beforeStop?: ServiceStep;
@@ -186,6 +192,7 @@ export class Service<Types extends TypesByEndpoint> {
     return this.#stopping;
   }
 
+  /** Calls `stop` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
@@ -194,7 +201,12 @@ export class Service<Types extends TypesByEndpoint> {
    * Starts the service and runs it until SIGTERM, SIGINT, `signal` or `stop`. A second SIGTERM or
    * SIGINT exits the process immediately.
    */
-  async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
+  async run(
+    options: {
+      /** Stops the service when it aborts, as SIGTERM does. */
+      readonly signal?: AbortSignal;
+    } = {},
+  ): Promise<void> {
     // Listen before starting, so that a signal during startup takes effect afterwards.
     const stopSignal = untilSignal(this.#stopRequest.signal, options.signal);
     void stopSignal.then(() => this.#stopRequest.abort());

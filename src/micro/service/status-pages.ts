@@ -8,6 +8,10 @@ import { listen } from "../../rpc/http2/listener.ts";
 import type { Server } from "../server/server.ts";
 import { networkAddressOf } from "../transport/calls/address.ts";
 
+/**
+ * The listener for /health and /metrics. /health returns 200 while the server is healthy, and 503
+ * otherwise.
+ */
 export interface StatusPagesOptions {
   /**
    * The address to listen on. Use "0.0.0.0:9090" to allow remote access, or port 0 for a free port.

@@ -38,13 +38,17 @@ import {
   withNullNames,
 } from "./store.ts";
 
+/** Selects where a `FileStore` keeps its records. */
 export interface FileStoreOptions extends StoreOptions {
   /** The store's directory. It is created if it does not exist. */
   readonly folder: string;
 }
 
+/** Replacements for the file system and the clock, intended for tests. */
 export interface FileStoreDependencies {
+  /** A replacement for the file system, intended for tests. */
   readonly disk?: Disk;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
 }
 
@@ -176,6 +180,7 @@ export class FileStore implements Store {
 
   async close(): Promise<void> {}
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -22,6 +22,7 @@ import {
   withNullNames,
 } from "./store.ts";
 
+/** The table and size limit of a `MemoryStore`. */
 export interface MemoryStoreOptions extends Pick<StoreOptions, "table"> {
   /** Maximum total size of the keys and values in all tables. Default 64 MiB. */
   readonly bytesMax?: number;
@@ -51,7 +52,13 @@ export class MemoryStore implements Store {
   readonly #shared: Shared;
   readonly #records: Map<string, Entry>;
 
-  constructor(options?: MemoryStoreOptions, dependencies?: { readonly clock?: Clock });
+  constructor(
+    options?: MemoryStoreOptions,
+    dependencies?: {
+      /** A replacement for the system clock, intended for tests. */
+      readonly clock?: Clock;
+    },
+  );
   /** @internal */
   constructor(options: MemoryStoreOptions, dependencies: { readonly shared: Shared });
   constructor(
@@ -114,6 +121,7 @@ export class MemoryStore implements Store {
 
   async close(): Promise<void> {}
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

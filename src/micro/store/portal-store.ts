@@ -25,14 +25,17 @@ import {
   withNullNames,
 } from "./store.ts";
 
+/** Selects the keys under which a `PortalStore` keeps its records. */
 export interface PortalStoreOptions extends StoreOptions {
   /** The prefix of all keys. Default "/micro/store/". */
   readonly prefix?: string;
 }
 
+/** The client and clock of a `PortalStore`. */
 export interface PortalStoreDependencies {
   /** The store's client. Closing the PortalStore does not close it. */
   readonly client: KeyspaceClient;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
 }
 
@@ -102,6 +105,7 @@ export class PortalStore implements Store {
 
   async close(): Promise<void> {}
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

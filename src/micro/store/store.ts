@@ -8,6 +8,7 @@ import { type Bytes, parseJson, toText } from "../../client/bytes.ts";
 import { ComponentRules } from "../component-rules.ts";
 import { usageError } from "../usage-error.ts";
 
+/** Selects the set of records that a store reads and writes. */
 export interface StoreOptions {
   /**
    * The namespace that isolates this service's records from those of other services. Default
@@ -18,6 +19,7 @@ export interface StoreOptions {
   readonly table?: string;
 }
 
+/** Controls the expiry of a record. */
 export interface WriteOptions {
   /**
    * The record's time to live, in milliseconds. It never expires early, but may expire up to 10% or
@@ -26,8 +28,11 @@ export interface WriteOptions {
   readonly ttlMs?: number;
 }
 
+/** Filters and pages the results of `Store.list` and `Store.records`. */
 export interface ListOptions {
+  /** Lists only keys that start with this text. */
   readonly prefix?: string;
+  /** Lists only keys that end with this text. */
   readonly suffix?: string;
   /** Maximum number of results. Default 1,000. */
   readonly limit?: number;
@@ -35,8 +40,11 @@ export interface ListOptions {
   readonly after?: string;
 }
 
+/** A key and its value, as a `Store` returns them. */
 export class StoreRecord {
+  /** The key within its table. */
   readonly key: string;
+  /** The stored bytes. */
   readonly value: Uint8Array;
 
   constructor(key: string, value: Uint8Array) {
@@ -55,6 +63,10 @@ export class StoreRecord {
   }
 }
 
+/**
+ * Key-value records for a service, grouped in tables, with optional expiry. For atomic or
+ * conditional updates, use the client's transactions instead.
+ */
 export interface Store {
   /** The name of the implementation, such as "memory", "file" or "portal". */
   readonly name: string;
@@ -70,6 +82,7 @@ export interface Store {
   records(options?: ListOptions): Promise<readonly StoreRecord[]>;
   /** Returns another table of the same service. It does not need to be closed separately. */
   table(name: string): Store;
+  /** Releases the store's resources without deleting records. The built-in stores hold none. */
   close(): Promise<void>;
 }
 

@@ -45,6 +45,7 @@ export class MemorySync implements Sync {
     }
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -14,6 +14,7 @@ import {
   syncRules,
 } from "./sync.ts";
 
+/** Selects the keys under which a `PortalSync` keeps its locks and elections. */
 export interface PortalSyncOptions {
   /** The prefix of all keys. Default "/micro/sync/". */
   readonly prefix?: string;
@@ -33,7 +34,13 @@ export class PortalSync implements Sync {
   /** Closing the PortalSync does not close `client`. */
   constructor(client: KeyspaceClient, options?: PortalSyncOptions);
   /** @deprecated Use `new PortalSync(client, options)`. */
-  constructor(options: PortalSyncOptions, dependencies: { readonly client: KeyspaceClient });
+  constructor(
+    options: PortalSyncOptions,
+    dependencies: {
+      /** The store's client. Closing the PortalSync does not close it. */
+      readonly client: KeyspaceClient;
+    },
+  );
   constructor(first: object, second?: object) {
     const options = rules.readArguments("client", first, second);
     this.#client = options.client.namespace(options.prefix ?? "/micro/sync/");
@@ -58,6 +65,7 @@ export class PortalSync implements Sync {
 
   async close(): Promise<void> {}
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -6,6 +6,7 @@ import { hint, Kind } from "../../base/options/option-rules.ts";
 import { ComponentRules } from "../component-rules.ts";
 import { usageError } from "../usage-error.ts";
 
+/** The cancellation and lease duration of a lock or a campaign. */
 export interface SyncOptions {
   /** Cancels the wait. */
   readonly signal?: AbortSignal;
@@ -18,7 +19,9 @@ export interface SyncOptions {
   readonly ttlSeconds?: number;
 }
 
+/** A lock that `Sync.lock` has acquired. Pass its signal to the protected work. */
 export interface SyncLock extends AsyncDisposable {
+  /** The name under which the lock was requested. */
   readonly name: string;
   /** False once the lock is released or lost. */
   readonly held: boolean;
@@ -33,7 +36,9 @@ export interface SyncLock extends AsyncDisposable {
   unlock(): Promise<void>;
 }
 
+/** The leadership that `Sync.lead` has won. Pass its signal to the leader's work. */
 export interface SyncLeadership extends AsyncDisposable {
+  /** False once the leader has resigned or lost the leadership. */
   readonly held: boolean;
   /** Aborts when the leadership is lost. */
   readonly signal: AbortSignal;
@@ -43,6 +48,10 @@ export interface SyncLeadership extends AsyncDisposable {
   resign(): Promise<void>;
 }
 
+/**
+ * Locks and leader election between the instances of a service. `PortalSync` and `MemorySync`
+ * implement it.
+ */
 export interface Sync {
   /** The name of the implementation, such as "memory" or "portal". */
   readonly name: string;
@@ -57,6 +66,10 @@ export interface Sync {
   lead(name: string, candidate: string, options?: SyncOptions): Promise<SyncLeadership>;
   /** Returns the `candidate` value of the current leader, or undefined if there is none. */
   leader(name: string): Promise<string | undefined>;
+  /**
+   * Releases the implementation's resources. A `PortalSync` leaves its locks held, so unlock them
+   * first.
+   */
   close(): Promise<void>;
 }
 

@@ -16,10 +16,12 @@ import { deadLetter } from "./dead-letters.ts";
 import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.ts";
 import { isDeadLetterTopic } from "./topics.ts";
 
+/** Controls the acknowledgement and redelivery of messages. */
 export interface ConsumerOptions {
   /**
-   * A message that is not acknowledged within this time is redelivered. Default 30,000. With
-   * Infinity, it is redelivered only if the consumer closes or its process exits.
+   * A message that is not acknowledged within this time is redelivered. With Infinity, it is
+   * redelivered only if the consumer closes or its process exits. Default 30,000, or Infinity for
+   * `EventStream.run`. A broker applies it only with `manualAck`.
    */
   readonly ackWaitMs?: number;
   /** Maximum number of deliveries before a message becomes a dead letter. Default 10. */
@@ -28,19 +30,29 @@ export interface ConsumerOptions {
    * The backoff before a failed message is redelivered. It doubles from `minMs` up to `maxMs`.
    * Default 200 to 60,000.
    */
-  readonly retryDelay?: { readonly minMs: number; readonly maxMs: number };
+  readonly retryDelay?: {
+    /** The backoff after the first failure. Default 200. */
+    readonly minMs: number;
+    /** The limit up to which the backoff doubles. Default 60,000. */
+    readonly maxMs: number;
+  };
   /** Maximum number of delivered but unacknowledged messages. Default 100. */
   readonly pendingMax?: number;
 }
 
+/** The storage, clock and logger of `Events`. */
 export interface EventsDependencies {
+  /** Stores the events, such as a `PortalTopics` or a `MemoryTopics`. */
   readonly topics: Topics;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives the failures of handlers. By default, they become process warnings. */
   readonly log?: Logger;
 }
 
 /** A message delivered to a consumer. */
 export interface Delivery extends StoredMessage {
+  /** The topic to which the message was published. */
   readonly topic: string;
   /** The delivery attempt. It starts at 1 and increases with each redelivery. */
   readonly attempt: number;

@@ -24,6 +24,7 @@ import {
   type Topics,
 } from "./topics.ts";
 
+/** The retention limits of `MemoryTopics`. A topic at its limit drops its oldest messages. */
 export interface MemoryTopicsOptions {
   /** Maximum number of messages per topic. Default 10,000. */
   readonly messagesMax?: number;
@@ -59,8 +60,18 @@ export class MemoryTopics implements Topics {
   readonly #topics = new Map<string, MemoryTopic>();
 
   constructor(
-    rawOptions: MemoryTopicsOptions & { readonly clock?: Clock; readonly log?: Logger } = {},
-    dependencies: { readonly clock?: Clock; readonly log?: Logger } = {},
+    rawOptions: MemoryTopicsOptions & {
+      /** A replacement for the system clock, intended for tests. */
+      readonly clock?: Clock;
+      /** Receives reports of problems. By default, errors become process warnings. */
+      readonly log?: Logger;
+    } = {},
+    dependencies: {
+      /** A replacement for the system clock, intended for tests. */
+      readonly clock?: Clock;
+      /** Receives reports of problems. By default, errors become process warnings. */
+      readonly log?: Logger;
+    } = {},
   ) {
     const options = rules.read(rawOptions);
     this.#options = {
@@ -102,6 +113,7 @@ export class MemoryTopics implements Topics {
 
   async close(): Promise<void> {}
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -11,11 +11,15 @@ import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 import { usageError } from "../usage-error.ts";
 
+/** An encoded message, as it is published. */
 export interface TopicMessage {
+  /** Metadata that is delivered with the message. */
   readonly headers: Headers;
+  /** The encoded payload, of at most 1 MiB. */
   readonly body: Uint8Array;
 }
 
+/** A message that a topic retains. */
 export interface StoredMessage extends TopicMessage {
   /** The message's id, unique within the topic. */
   readonly id: string;
@@ -27,10 +31,18 @@ export interface StoredMessage extends TopicMessage {
  * The position where reading starts: new messages only, the oldest retained message, a point in
  * time, or after a message id.
  */
-export type StartAt = "new" | "beginning" | Date | { readonly after: string };
+export type StartAt =
+  | "new"
+  | "beginning"
+  | Date
+  | {
+      /** The id of the last message to skip. */
+      readonly after: string;
+    };
 
 /** A message that one reader holds exclusively within its group. */
 export interface TakenMessage {
+  /** The content and id of the message. */
   readonly message: StoredMessage;
   /** The delivery attempt, starting at 1. */
   readonly attempt: number;
@@ -40,6 +52,7 @@ export interface TakenMessage {
   giveBack(): Promise<void>;
 }
 
+/** Takes the messages of one topic, alone or as a member of a group. */
 export interface TopicReader {
   /**
    * Waits for the next message, starting with redeliveries. Calls must not overlap. Rejects when
@@ -50,6 +63,7 @@ export interface TopicReader {
   close(): Promise<void>;
 }
 
+/** The group and start position of `Topics.open`. */
 export interface ReaderOptions {
   /**
    * The consumer group to join. Its readers share the messages, and it resumes from its last
@@ -60,16 +74,24 @@ export interface ReaderOptions {
   readonly from: StartAt;
 }
 
+/** Restricts the readers that receive a message of `Topics.publish`. */
 export interface PublishOptions {
   /** Delivers the message only to this group. */
   readonly group?: string;
 }
 
+/** Selects the messages that `Topics.read` returns. */
 export interface ReadPageOptions {
+  /** The start position. For the next page, pass the last message's id as `after`. */
   readonly from: StartAt;
+  /** Maximum number of messages to return. */
   readonly limit: number;
 }
 
+/**
+ * A store of message logs, on which events and brokers are built. `PortalTopics` and `MemoryTopics`
+ * implement it.
+ */
 export interface Topics {
   /** The name of the implementation, such as "memory" or "portal". */
   readonly name: string;
@@ -79,6 +101,7 @@ export interface Topics {
   open(topic: string, options: ReaderOptions): Promise<TopicReader>;
   /** Returns stored messages, oldest first. */
   read(topic: string, options: ReadPageOptions): Promise<readonly StoredMessage[]>;
+  /** Deletes the messages with these ids, if the topic still has them. */
   remove(topic: string, ids: readonly string[]): Promise<void>;
   /** Deletes the stored state of a group that is no longer used. */
   forgetGroup(topic: string, group: string): Promise<void>;

@@ -15,17 +15,23 @@ export type EndpointKind = "unary" | "stream";
 
 /** The metadata that is sent before a call's first message. */
 export interface CallHead {
+  /** The name of the called service, such as "greeter". */
   readonly service: string;
+  /** The name of the called endpoint, such as "hello". */
   readonly endpoint: string;
   /** The content type of the bodies, in both directions. */
   readonly contentType: string;
+  /** The request headers that the caller sent. */
   readonly headers: Headers;
   /** The caller's remaining time when the call is sent, or Infinity for no limit. */
   readonly timeoutMs: number;
 }
 
+/** The response to a unary call, as a transport carries it. */
 export interface Reply {
+  /** The reply headers that the handler and the middleware have set. */
   readonly headers: Headers;
+  /** The encoded payload. */
   readonly body: Uint8Array;
 }
 
@@ -45,6 +51,7 @@ export interface Socket {
    * buffer is bounded and applies backpressure to the sender.
    */
   readonly messages: AsyncIterable<Uint8Array>;
+  /** Aborts the call in both directions. */
   cancel(): void;
 }
 
@@ -53,7 +60,9 @@ export interface CallFailure {
   readonly message: string;
 }
 
+/** Lets the caller cancel a call on a transport's connection. */
 export interface CallOptions {
+  /** Cancels the call when it aborts, on the server too. */
   readonly signal?: AbortSignal;
 }
 
@@ -63,7 +72,9 @@ export interface CallOptions {
  * safe.
  */
 export interface Connection {
+  /** Sends one request and resolves to its reply. */
   call(head: CallHead, body: Uint8Array, options?: CallOptions): Promise<Reply>;
+  /** Starts a streaming call. */
   open(head: CallHead, options?: CallOptions): Socket;
   /**
    * Closes the connection. In-flight calls have `graceMs` (default 0) to finish, and then fail with
@@ -92,6 +103,7 @@ export interface CallHandler {
    * UNIMPLEMENTED.
    */
   kindOf(service: string, endpoint: string): EndpointKind | undefined;
+  /** Handles a unary call and resolves to its reply. */
   call(head: CallHead, body: Uint8Array, context: CallContext): Promise<Reply>;
   /** Handles a streaming call, which ends successfully when the promise resolves. */
   open(head: CallHead, socket: Socket, context: CallContext): Promise<void>;
@@ -102,14 +114,23 @@ export interface CallHandler {
  * certificate signed by it.
  */
 export interface TransportTls {
+  /** The certificate authorities against which the peer's certificate is verified. */
   readonly ca?: string | Buffer;
+  /** The certificate chain that this side presents. */
   readonly cert?: string | Buffer;
+  /** The private key of `cert`. */
   readonly key?: string | Buffer;
+  /** Whether to refuse a peer whose certificate fails verification. Default true. */
   readonly rejectUnauthorized?: boolean;
+  /**
+   * The name that a client expects in the server's certificate. Default: the host that it dials.
+   */
   readonly servername?: string;
 }
 
+/** The TLS settings and limits of outgoing connections. */
 export interface DialOptions {
+  /** Enables TLS with these certificates. Default: plaintext. */
   readonly tls?: TransportTls;
   /** Timeout for one connection attempt, in milliseconds. Default 5,000. */
   readonly connectTimeoutMs?: number;
@@ -120,7 +141,9 @@ export interface DialOptions {
   readonly messageBytesMax?: number;
 }
 
+/** The TLS settings and limits of a listener. */
 export interface ListenOptions {
+  /** Enables TLS with these certificates. Default: plaintext. */
   readonly tls?: TransportTls;
   /**
    * Maximum size of a received request or stream message. A larger one fails with
@@ -134,6 +157,7 @@ export interface ListenOptions {
   readonly exclusive?: boolean;
 }
 
+/** A bound address on which a transport accepts calls. */
 export interface TransportListener {
   /** The bound address, as "host:port". */
   readonly address: string;
@@ -141,6 +165,9 @@ export interface TransportListener {
   close(graceMs?: number): Promise<void>;
 }
 
+/**
+ * Carries calls between processes. It treats bodies as bytes and reports failures as StatusErrors.
+ */
 export interface Transport {
   /**
    * The transport's name, such as "memory", "http", "grpc" or "tcp". Nodes advertise it in their

@@ -99,6 +99,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
     this.#stream.destroy();
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -28,6 +28,7 @@ export interface FrameOptions {
   readonly payloadBytesMax?: number;
 }
 
+/** The address and limits of `listenFrames`. */
 export interface FrameListenOptions extends FrameOptions {
   /**
    * Maximum number of open connections. Further connections are closed immediately. The default is
@@ -41,6 +42,7 @@ export interface FrameListenOptions extends FrameOptions {
   readonly onError?: (error: Error, connection: FrameConnection) => void;
 }
 
+/** The address and limits of `connectFrames`. */
 export interface FrameConnectOptions extends FrameOptions {
   /** Cancels the connection attempt. */
   readonly signal?: AbortSignal;
@@ -55,6 +57,7 @@ export interface FrameConnectOptions extends FrameOptions {
 export interface FrameListener extends AsyncDisposable {
   /** The bound address, as "address:port". If port 0 was requested, this has the assigned port. */
   readonly address: string;
+  /** The bound TCP port, which the system chose if port 0 was requested. */
   readonly port: number;
   /**
    * Stops accepting connections, flushes pending frames, and resolves once all connections have

@@ -4,8 +4,14 @@ import type { Duplex } from "node:stream";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import type { Peer } from "../grpc/types.ts";
 
+/**
+ * The peer's identity. It is empty unless the peer presented a certificate that passed
+ * verification.
+ */
 export interface AuthContext {
+  /** "ssl" if the peer has a verified certificate. */
   transportSecurityType?: string;
+  /** The peer's verified certificate. */
   sslPeerCertificate?: PeerCertificate;
 }
 

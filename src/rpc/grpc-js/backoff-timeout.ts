@@ -2,13 +2,19 @@
 
 import { Backoff } from "../../base/async/backoff.ts";
 
+/** The delays of a `BackoffTimeout`. */
 export interface BackoffOptions {
+  /** The first delay, in milliseconds. Default 1,000. */
   initialDelay?: number | undefined;
+  /** The factor by which each delay exceeds the previous one. Default 1.6. */
   multiplier?: number | undefined;
+  /** Maximum fraction of the delay that is randomly added or subtracted. Default 0.2. */
   jitter?: number | undefined;
+  /** The limit up to which the delay grows, in milliseconds. Default 120,000. */
   maxDelay?: number | undefined;
 }
 
+/** A timer with exponential backoff, with which custom resolvers pace their lookups. */
 export class BackoffTimeout {
   readonly #callback: () => void;
   readonly #backoff: Backoff;
@@ -35,6 +41,7 @@ export class BackoffTimeout {
     this.#runUntil(this.#startedMs + this.#backoff.nextDelayMs());
   }
 
+  /** Cancels the pending callback without resetting the delay. */
   stop(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
@@ -48,19 +55,23 @@ export class BackoffTimeout {
     else this.stop();
   }
 
+  /** Returns true while a callback is pending. */
   isRunning(): boolean {
     return this.#timer !== undefined;
   }
 
+  /** Returns when the latest run is or was due. */
   getEndTime(): Date {
     return new Date(this.#endMs);
   }
 
+  /** Makes the timer keep the process alive. */
   ref(): void {
     this.#holdsProcess = true;
     this.#timer?.ref();
   }
 
+  /** Lets the process exit while the timer is pending. */
   unref(): void {
     this.#holdsProcess = false;
     this.#timer?.unref();

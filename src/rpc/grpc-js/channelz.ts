@@ -21,8 +21,11 @@ const assignedIds = new WeakMap<object, number>();
 
 /** Identifies a channel or a server in the channelz service. */
 export interface ChannelzRef<Kind> {
+  /** Either "channel" or "server". */
   kind: Kind;
+  /** The number by which channelz queries refer to the entity. */
   id: number;
+  /** A channel's target, or "server". */
   name: string;
 }
 
@@ -58,6 +61,7 @@ export function getChannelzHandlers(): UntypedServiceImplementation {
   );
 }
 
+/** The functions that return the definition and the handlers of an admin service. */
 type AdminService = readonly [() => ServiceDefinition, () => UntypedServiceImplementation];
 
 const adminServices: AdminService[] = [[getChannelzServiceDefinition, getChannelzHandlers]];

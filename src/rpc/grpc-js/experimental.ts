@@ -28,18 +28,22 @@ export {
 export { log, trace } from "./logging.ts";
 export { type GrpcUri, type HostPort, splitHostPort, uriToString } from "./target-uri.ts";
 
+/** Wraps a successful result for a `ResolverListener`. */
 export function statusOrFromValue<Value>(value: Value): StatusOr<Value> {
   return { ok: true, value };
 }
 
+/** Wraps a failure for a `ResolverListener`, adding empty metadata if it has none. */
 export function statusOrFromError<Value>(status: PartialStatusObject): StatusOr<Value> {
   return { ok: false, error: { ...status, metadata: status.metadata ?? new Metadata() } };
 }
 
+/** Formats an endpoint's addresses as a list in brackets. */
 export function endpointToString({ addresses }: Endpoint): string {
   return `[${addresses.map(subchannelAddressToString).join(", ")}]`;
 }
 
+/** Returns true if one of the endpoint's addresses equals `address`. */
 export function endpointHasAddress({ addresses }: Endpoint, address: SubchannelAddress): boolean {
   return addresses.map(subchannelAddressToString).includes(subchannelAddressToString(address));
 }

@@ -21,6 +21,7 @@ export function setLogVerbosity(verbosity: LogVerbosity): void {
   setting.verbosity = verbosity;
 }
 
+/** Writes to the logger of `setLogger`, unless `severity` is below the current verbosity. */
 export function log(severity: LogVerbosity, ...parts: unknown[]): void {
   const { logger, verbosity } = setting;
   if (severity < verbosity) return;

@@ -6,16 +6,21 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http2";
 import { Metadata as TransportMetadata } from "../grpc/metadata.ts";
 import type { HeaderList } from "../http2/types.ts";
 
+/** Bytes for a name that ends in "-bin", and printable ASCII text for any other. */
 export type MetadataValue = string | Buffer;
 
+/** Settings of a call that are attached to its metadata but are not sent. */
 export interface MetadataOptions {
   /**
    * Makes the call wait for a connection instead of failing when there is none. The other options
    * have no effect, as in grpc-js.
    */
   waitForReady?: boolean;
+  /** Accepted for compatibility, and has no effect. */
   idempotentRequest?: boolean;
+  /** Accepted for compatibility, and has no effect. */
   cacheableRequest?: boolean;
+  /** Accepted for compatibility, and has no effect. */
   corked?: boolean;
 }
 
@@ -56,6 +61,7 @@ export class Metadata {
     this.internalRepr.set(checkedName(key, value), [value]);
   }
 
+  /** Appends a value to those of a key. Throws if the key or value is invalid. */
   add(key: string, value: MetadataValue): void {
     const name = checkedName(key, value);
     const values = this.internalRepr.get(name);
@@ -63,10 +69,12 @@ export class Metadata {
     else values.push(value);
   }
 
+  /** Removes all values with this name, ignoring case. */
   remove(key: string): void {
     this.internalRepr.delete(key.toLowerCase());
   }
 
+  /** Returns all values of a key, or an empty array if it has none. */
   get(key: string): MetadataValue[] {
     return this.internalRepr.get(key.toLowerCase()) ?? [];
   }
@@ -76,21 +84,25 @@ export class Metadata {
     return byName(this, ([first]) => copyOf(first as MetadataValue));
   }
 
+  /** Returns a copy whose entries, including binary values, are independent. */
   clone(): Metadata {
     const copy = new Metadata(this.options);
     for (const [name, values] of this.internalRepr) copy.internalRepr.set(name, values.map(copyOf));
     return copy;
   }
 
+  /** Appends all entries of `other`, keeping the existing values. */
   merge(other: Metadata): void {
     for (const [name, values] of other.internalRepr)
       this.internalRepr.set(name, [...this.get(name), ...values]);
   }
 
+  /** Replaces the options that were passed to the constructor. */
   setOptions(options: MetadataOptions): void {
     this.options = options;
   }
 
+  /** Returns the options from the constructor or from `setOptions`. */
   getOptions(): MetadataOptions {
     return this.options;
   }
@@ -101,10 +113,12 @@ export class Metadata {
     this.#opaque.set(key, value);
   }
 
+  /** Returns the local value that `setOpaque` stored, if any. */
   getOpaque(key: string): unknown {
     return this.#opaque?.get(key);
   }
 
+  /** Returns the entries as headers for `node:http2`, with binary values in base64. */
   toHttp2Headers(): OutgoingHttpHeaders {
     const headers = byName(this, (values) =>
       values.length > 1 ? values.map(textOf) : textOf(values[0] as MetadataValue),
@@ -112,6 +126,7 @@ export class Metadata {
     return Object.fromEntries(Object.entries(headers).filter(([name]) => !name.startsWith(":")));
   }
 
+  /** Returns a plain object with all values of each key. */
   toJSON(): Record<string, MetadataValue[]> {
     return byName(this, (values) => values);
   }

@@ -8,6 +8,7 @@ import { LogVerbosity } from "./constants.ts";
 import type { Untyped } from "./definitions.ts";
 import { log } from "./logging.ts";
 
+/** The names of the supported options that take a string. */
 type TextOption =
   | "grpc.default_authority"
   | "grpc.primary_user_agent"
@@ -15,6 +16,7 @@ type TextOption =
   | "grpc.service_config"
   | "grpc.ssl_target_name_override";
 
+/** The names of the supported options that take a number. */
 type NumberOption =
   | "grpc.client_idle_timeout_ms"
   | "grpc.default_compression_algorithm"
@@ -41,6 +43,10 @@ type NumberOption =
   | "grpc-node.flow_control_window"
   | "grpc-node.retry_max_attempts_limit";
 
+/**
+ * The options of a channel or a server, under the names that grpc-js uses. Unknown options are
+ * ignored.
+ */
 export interface ChannelOptions
   extends Partial<Record<TextOption, string>>,
     Partial<Record<NumberOption, number>> {

@@ -3,17 +3,25 @@
 import { Status } from "./constants.ts";
 import type { Metadata } from "./metadata.ts";
 
+/** The outcome of a finished call. */
 export interface StatusObject {
+  /** The gRPC status code, which is OK after a success. */
   code: Status;
+  /** The text that accompanies the status code. */
   details: string;
+  /** The metadata that the server sends at the end of the call. */
   metadata: Metadata;
 }
 
+/** A status whose trailers may be omitted. */
 export interface PartialStatusObject extends Omit<StatusObject, "metadata"> {
+  /** The metadata that the server sends at the end of the call. */
   metadata?: Metadata | null | undefined;
 }
 
+/** The error with which a client call fails. */
 export type ServiceError = StatusObject & Error;
+/** An error with which a handler ends a call. Without a `code`, the client gets UNKNOWN. */
 export type ServerErrorResponse = Partial<StatusObject> & Error;
 
 /**

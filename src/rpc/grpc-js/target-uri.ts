@@ -2,14 +2,21 @@
 
 import { formatAddress } from "../../base/text/address.ts";
 
+/** A target in the form `[scheme:][//authority/]path`. */
 export interface GrpcUri {
+  /** The part before the colon, which selects the resolver. */
   scheme?: string;
+  /** The part between `//` and the next slash. */
   authority?: string;
+  /** The name or address to resolve. */
   path: string;
 }
 
+/** The result of `splitHostPort`. */
 export interface HostPort {
+  /** A host name or an IP address, without brackets. */
   host: string;
+  /** The TCP port, if the text had one. */
   port?: number;
 }
 
@@ -25,6 +32,7 @@ export function parseUri(text: string): GrpcUri | undefined {
   };
 }
 
+/** Formats a target as `[scheme:][//authority/]path`. */
 export function uriToString({ scheme, authority, path }: GrpcUri): string {
   return (
     (scheme === undefined ? "" : `${scheme}:`) +

@@ -13,8 +13,11 @@ import type {
   ServiceDefinition,
 } from "./types.ts";
 
+/** The metadata, limits and callbacks of one client call. */
 export interface CallOptions {
+  /** The request headers to send. */
   readonly metadata?: Metadata;
+  /** Cancels the call when it aborts, on the server too. */
   readonly signal?: AbortSignal;
   /**
    * Time limit for the call, measured from now. The default is Infinity. If several limits are set,
@@ -33,9 +36,11 @@ export interface CallOptions {
    * is reachable.
    */
   readonly waitForReady?: boolean;
-  /** The compression of request messages. */
+  /** The compression of request messages. By default, they are not compressed. */
   readonly encoding?: Encoding;
+  /** Maximum size of a response message. Defaults to the channel's limit. */
   readonly maxReceiveMessageBytes?: number;
+  /** Maximum size of a request message. Defaults to the channel's limit. */
   readonly maxSendMessageBytes?: number;
   /** Call credentials that replace the channel's. They are invoked for each attempt. */
   readonly credentials?: CallCredentials;
@@ -48,6 +53,7 @@ export interface CallOptions {
   readonly hashKey?: string;
   /** Called once after the call has ended, even if it was never sent. */
   readonly onFinish?: (report: CallReport) => void;
+  /** Called with the response headers when they arrive. */
   readonly onHeaders?: (headers: Metadata) => void;
   /** Called with the trailers before the call settles, even if the call fails. */
   readonly onTrailers?: (trailers: Metadata) => void;
@@ -69,12 +75,17 @@ export type CallCredentials = (method: MethodInfo) => MetadataLike | Promise<Met
 
 /** The result and timing of a finished call. */
 export interface CallReport {
+  /** The path, name and kind of the method. */
   readonly method: MethodInfo;
+  /** The gRPC status code, which is OK after a success. */
   readonly code: StatusCode;
+  /** The text that accompanies the status code. */
   readonly message: string;
+  /** The metadata that the server sends at the end of the call. */
   readonly trailers: Metadata;
   /** When the call started, in milliseconds since the Unix epoch. */
   readonly startedMs: number;
+  /** The time from the start to the end of the call, including all attempts. */
   readonly durationMs: number;
   /**
    * Number of times that the call was sent, which is 0 if it never got a connection. With a retry
@@ -83,6 +94,7 @@ export interface CallReport {
   readonly attempts: number;
 }
 
+/** Controls the compression of one request message. */
 export interface WriteOptions {
   /** Set to false to send this message uncompressed even though the call has an encoding. */
   readonly compress?: boolean;
@@ -96,6 +108,7 @@ export interface ServerStream<Response> extends AsyncIterable<Response> {
   readonly headers: Promise<Metadata>;
   /** Resolves with the trailers when the call ends, whatever its status. */
   readonly trailers: Promise<Metadata>;
+  /** Ends the call with CANCELLED, on the server too. */
   cancel(): void;
 }
 
@@ -107,16 +120,23 @@ export interface ClientStream<Request, Response> {
    * Use `trailers` to detect that and stop writing.
    */
   write(request: Request, options?: WriteOptions): Promise<void>;
+  /** Signals to the server that no more requests follow. */
   end(): void;
+  /** Resolves with the server's response. Rejects with an RpcError if the call fails. */
   readonly response: Promise<Response>;
+  /** Resolves with the response headers. Rejects if the call fails before they arrive. */
   readonly headers: Promise<Metadata>;
+  /** Resolves with the trailers when the call ends, whatever its status. */
   readonly trailers: Promise<Metadata>;
+  /** Ends the call with CANCELLED, on the server too. */
   cancel(): void;
 }
 
+/** A call with streams in both directions. Write the requests and iterate over the responses. */
 export interface BidiStream<Request, Response> extends ServerStream<Response> {
   /** Like `ClientStream.write`, but it also rejects once all responses have been read. */
   write(request: Request, options?: WriteOptions): Promise<void>;
+  /** Signals to the server that no more requests follow. */
   end(): void;
 }
 
@@ -128,9 +148,11 @@ export type ClientMethod<Method extends MethodDefinition> = boolean extends Meth
   ? AnyClientMethod
   : KnownClientMethod<Method>;
 
+/** The client function of a method that was loaded at run time, whose types are unknown. */
 // biome-ignore lint/suspicious/noExplicitAny: the message types are unknown until the file is loaded
 export type AnyClientMethod = (...args: any[]) => any;
 
+/** The client function of a generated method, whose form depends on which sides stream. */
 export type KnownClientMethod<Method extends MethodDefinition> =
   Method["requestStream"] extends true
     ? Method["responseStream"] extends true
@@ -150,19 +172,26 @@ export type KnownClientMethod<Method extends MethodDefinition> =
           options?: CallOptions,
         ) => Promise<MessageOf<Method["responseType"]>>;
 
+/** One function for each method of a service, as `createClient` returns them. */
 export type Client<Service extends ServiceDefinition> = {
   readonly [Name in keyof Service["methods"]]: ClientMethod<Service["methods"][Name]>;
 };
 
+/**
+ * The connectivity of a channel or subchannel. It is IDLE until a connection is needed, in
+ * TRANSIENT_FAILURE after connecting has failed, and SHUTDOWN once it is closed.
+ */
 export type ChannelState = "IDLE" | "CONNECTING" | "READY" | "TRANSIENT_FAILURE" | "SHUTDOWN";
 
 /** Receives the events of a client call. `onEnd` is called exactly once, as the last event. */
 export interface ClientCallListener {
+  /** Called with the response headers when they arrive. */
   onHeaders(headers: Metadata): void;
   /** Receives a decompressed message. `compressed` is true if it was compressed on the wire. */
   onMessage(message: Buffer, start: number, end: number, compressed: boolean): void;
   /** Called when the output falls below its high-water mark after a `write` returned false. */
   onDrain(): void;
+  /** Called once with the final status and the trailers. */
   onEnd(code: StatusCode, message: string, trailers: Metadata): void;
 }
 
@@ -186,6 +215,7 @@ export interface ClientCallHandle {
   cancel(reason?: string): void;
   /** Suspends `onMessage` and `onEnd`. Flow control then stops the server from sending. */
   pause(): void;
+  /** Continues the delivery of messages after `pause`. */
   resume(): void;
 }
 

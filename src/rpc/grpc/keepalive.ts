@@ -7,10 +7,15 @@ import type { Clock, Timer } from "../../io/time/clock.ts";
 import { ErrorCode, type Http2Session } from "../http2/types.ts";
 import { grpcOptionRules } from "./option-kinds.ts";
 
+/** Controls the pings with which either end detects a dead connection. */
 export interface KeepaliveOptions {
-  /** How long the connection may go without incoming data before a PING is sent. */
+  /**
+   * How long the connection may go without incoming data before a PING is sent. Default two hours.
+   */
   readonly timeMs: number;
-  /** How long to wait for the PING's acknowledgement before closing the connection. */
+  /**
+   * How long to wait for the PING's acknowledgement before closing the connection. Default 20 s.
+   */
   readonly timeoutMs: number;
   /** Whether to send pings while no stream is open. */
   readonly permitWithoutStream: boolean;
@@ -107,8 +112,11 @@ export class Keepalive {
   }
 }
 
+/**
+ * Limits how often clients may ping a server, which disconnects them after the third early ping.
+ */
 export interface PingPolicy {
-  /** Minimum interval between a client's pings. */
+  /** Minimum interval between a client's pings. Default five minutes. */
   readonly minTimeMs: number;
   /**
    * Whether `minTimeMs` also applies while the client has no open streams. If false, such a client

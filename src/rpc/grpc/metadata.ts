@@ -5,6 +5,7 @@
 import { Status, StatusError } from "../../base/status.ts";
 import type { HeaderList } from "../http2/types.ts";
 
+/** Bytes for a name that ends in "-bin", and printable ASCII text for any other. */
 export type MetadataValue = string | Uint8Array;
 
 /** Metadata as a plain object: `{ "x-id": "1", "trace-bin": bytes, "x-many": ["a", "b"] }`. */
@@ -92,6 +93,7 @@ export class Metadata {
 
   /** Returns the first value of `name`, or undefined if there is none. */
   get(name: `${string}-bin`): Uint8Array | undefined;
+  /** Returns the first text value of `name`, or undefined if there is none. */
   get(name: string): string | undefined;
   get(name: string): MetadataValue | undefined {
     const wanted = name.toLowerCase();
@@ -101,7 +103,9 @@ export class Metadata {
     return undefined;
   }
 
+  /** Returns the binary values of `name`, in the order in which they were added. */
   getAll(name: `${string}-bin`): Uint8Array[];
+  /** Returns the text values of `name`, in the order in which they were added. */
   getAll(name: string): string[];
   getAll(name: string): MetadataValue[] {
     const wanted = name.toLowerCase();
@@ -125,6 +129,7 @@ export class Metadata {
     this.#entries.push(lower, value);
   }
 
+  /** Removes all values with this name, ignoring case. */
   delete(name: string): void {
     const unwanted = name.toLowerCase();
     const entries = this.#entries;
@@ -143,16 +148,19 @@ export class Metadata {
     for (const value of [...other.#entries]) this.#entries.push(value);
   }
 
+  /** Returns a copy with its own list of entries. The bytes of binary values are shared. */
   clone(): Metadata {
     const copy = new Metadata();
     copy.#entries = this.#entries.slice();
     return copy;
   }
 
+  /** True if there are no entries. */
   get isEmpty(): boolean {
     return this.#entries.length === 0;
   }
 
+  /** Yields one pair for each value, so a name can appear several times. */
   *[Symbol.iterator](): IterableIterator<[name: string, value: MetadataValue]> {
     for (let i = 0; i < this.#entries.length; i += 2) {
       yield [this.#entries[i] as string, this.#entries[i + 1] as MetadataValue];

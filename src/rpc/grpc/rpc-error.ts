@@ -12,6 +12,7 @@ import { Metadata, type MetadataLike } from "./metadata.ts";
 
 /** A `StatusError` with metadata, which is sent as the call's trailers. */
 export class RpcError extends StatusError {
+  /** The trailers that a server sends with this error, or that a client has received. */
   readonly metadata: Metadata;
 
   constructor(

@@ -39,6 +39,7 @@ export interface CallAccount {
 export interface ServerCall {
   /** The account that the call is charged to. Undefined if the server has no admission control. */
   readonly account?: CallAccount | undefined;
+  /** The path, name and kind of the method. */
   readonly method: MethodInfo;
   /**
    * The raw request headers. Calls on one connection usually share the same object if their header
@@ -54,6 +55,7 @@ export interface ServerCall {
    * outside the handler.
    */
   readonly cancelled: boolean;
+  /** The client's address and certificate. */
   readonly peer: Peer;
   /** Sends the response headers. Call this at most once, before the first response message. */
   sendHeaders(metadata: MetadataLike): void;
@@ -98,7 +100,9 @@ export interface RawUnaryCall extends ServerCall {
    * before sending more.
    */
   replyPart(source: Uint8Array, start: number, end: number): boolean;
+  /** Completes the response that `beginReply` started, and ends the call with OK. */
   endReply(): void;
+  /** Called when more parts may be sent after `replyPart` returned false. */
   onDrain: (() => void) | undefined;
   /**
    * True if response parts are sent as the client reads them. False for an in-process call, which
@@ -115,6 +119,7 @@ export interface RawUnaryCall extends ServerCall {
    * may be reused. A call that lacks this property may refer to them indefinitely.
    */
   readonly holdsReply?: boolean;
+  /** Ends the call with an error status instead of a response. */
   fail(code: StatusCode, message: string, trailers?: MetadataLike): void;
   /**
    * Called if the call is cancelled. It is called at most once, and never after the call is
@@ -125,6 +130,7 @@ export interface RawUnaryCall extends ServerCall {
   ticket: number;
 }
 
+/** Handles a unary call whose serialized request is in `message`, from `start` up to `end`. */
 export type RawUnaryHandler = (
   call: RawUnaryCall,
   message: Buffer,
@@ -161,7 +167,9 @@ export interface RawStreamCall extends ServerCall {
   abort(reason: string): void;
   /** Stops delivering messages. Flow control then stops the client from sending. */
   pause(): void;
+  /** Continues the delivery of messages after `pause`. */
   resume(): void;
+  /** The size of the output that has been written but not yet passed to the socket. */
   readonly bufferedBytes: number;
 }
 
@@ -172,14 +180,17 @@ export interface RawStreamHandler {
    * call's async context.
    */
   readonly skipsContext?: boolean;
+  /** Called with each serialized request, which is in `message` from `start` up to `end`. */
   onMessage(message: Buffer, start: number, end: number): void;
   /** Called when the client has finished sending messages. */
   onHalfClose(): void;
+  /** Called if the call is cancelled, its deadline passes or its connection is lost. */
   onCancel(): void;
   /** Called when the output falls below its high-water mark after a `write` returned false. */
   onDrain(): void;
 }
 
+/** Called at the start of a raw streaming call. It returns the receiver of the call's events. */
 export type RawStreamOpener = (call: RawStreamCall) => RawStreamHandler;
 
 /** The call as seen by a typed handler. */
@@ -203,6 +214,7 @@ export type MethodHandler<Method extends MethodDefinition> = boolean extends Met
   ? AnyHandler
   : KnownHandler<Method>;
 
+/** The handler of a generated method, whose form depends on which sides stream. */
 export type KnownHandler<Method extends MethodDefinition> = Method["requestStream"] extends true
   ? Method["responseStream"] extends true
     ? (
@@ -233,9 +245,11 @@ export type ServiceHandlers<Service extends ServiceDefinition> = {
 
 /** Receives the final status of a call. A cancellation by the client is reported as CANCELLED. */
 export interface CallObserver {
+  /** Called once, when the call has ended. */
   onEnd(code: StatusCode, message: string): void;
 }
 
+/** Hooks around a server's calls. `onCall` creates an interceptor from a single function. */
 export interface ServerInterceptor {
   /**
    * Runs before the handler of every call, raw or typed. Throw a StatusError to reject the call. It

@@ -4,9 +4,11 @@
 import { Status, StatusError } from "../../base/status.ts";
 import { formatAddress, hostOf, parseAddress } from "../../base/text/address.ts";
 
+/** The parsed address of one server. */
 export interface Endpoint {
   /** The host of a TCP endpoint. It is "" for a Unix socket, which has a `path` instead. */
   readonly host: string;
+  /** The TCP port, which a Unix socket does not use. */
   readonly port: number;
   /** The path of a Unix socket. A leading NUL byte denotes Linux's abstract namespace. */
   readonly path: string | undefined;
@@ -27,6 +29,7 @@ export interface Endpoint {
 export interface TargetUri {
   /** The original target string. */
   readonly text: string;
+  /** The part before the first colon, in lower case. */
   readonly scheme: string;
   /** The URI's authority, or "" if it has none. */
   readonly authority: string;

@@ -28,16 +28,21 @@ const maxAllBodiesBytes = 64 << 20;
 const maxBufferedBytes = 1 << 20;
 const maxLoggedPathLength = 200;
 
+/** A plain HTTP/1.1 or HTTP/2 request whose body has arrived completely. */
 export interface HttpRequest {
+  /** The HTTP method, such as "GET". */
   readonly method: string;
   /** The request path, including the query string. */
   readonly path: string;
   /** The headers, with lowercase names. HTTP/2's `:authority` is also available as `host`. */
   readonly headers: Readonly<Record<string, string | undefined>>;
+  /** The whole body, of at most `httpBodyBytesMax` bytes. */
   readonly body: Buffer;
   /** True if the request arrived over TLS. */
   readonly secure: boolean;
+  /** The client's address and port. */
   readonly remoteAddress: string;
+  /** Returns the client's certificate, or undefined if it presented none. */
   peerCertificate(): PeerCertificate | undefined;
   /** Aborts when the client cancels the request or disconnects. */
   readonly signal: AbortSignal;
@@ -57,6 +62,7 @@ export interface HttpUpgrade {
   readonly limits: Pick<HttpDispatcher, "maxBodyBytes" | "bodies">;
 }
 
+/** Sends the response to an `HttpRequest`, either at once or as a stream. */
 export interface HttpReply {
   /** Sends a complete response. For a HEAD request, only the headers are sent. */
   send(status: number, headers: Readonly<Record<string, string>>, body: string | Uint8Array): void;
@@ -65,7 +71,9 @@ export interface HttpReply {
    * when more data may be written.
    */
   head(status: number, headers: Readonly<Record<string, string>>): void;
+  /** Sends a part of the body after `head`. Resolves when more may be written. */
   write(chunk: Uint8Array): Promise<void>;
+  /** Completes a streamed response. */
   end(): void;
   /**
    * Called if the request's signal aborts after this property is set. It is cheaper than listening
@@ -93,8 +101,11 @@ export interface HttpHandler {
   takesWebSockets?: boolean;
 }
 
+/** The content of an error response that the listener generates itself. */
 export interface HttpRefusal {
+  /** The response headers, such as the content type. */
   readonly headers: Readonly<Record<string, string>>;
+  /** The text that explains the error to the client. */
   readonly body: string;
 }
 

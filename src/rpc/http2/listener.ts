@@ -33,7 +33,9 @@ import type {
   StreamReceiver,
 } from "./types.ts";
 
+/** The settings of a listener that serves HTTP/2 and HTTP/1.1 on one address. */
 export interface ListenOptions {
+  /** The host to listen on. The default, "127.0.0.1", is reachable only from this machine. */
   readonly host?: string;
   /** The port to listen on. The default, 0, picks a free port. */
   readonly port?: number;
@@ -51,7 +53,9 @@ export interface ListenOptions {
   readonly tls?: TlsOptions | undefined;
   /** If `tls` is set, also accepts plaintext connections. */
   readonly alsoPlain?: boolean | undefined;
+  /** Hooks that authorize TLS connections and observe the rejected ones. */
   readonly tlsRules?: TlsRules | undefined;
+  /** Overrides the flow-control windows and protocol limits of each connection. */
   readonly http2Options?: Http2Options;
   /** Handles requests whose content-type starts with "application/grpc". */
   readonly onGrpcStream?: ServerHandler["onStream"] | undefined;
@@ -79,6 +83,7 @@ export interface ListenOptions {
    * connection.
    */
   readonly onSession?: (session: Http2Session) => boolean;
+  /** Callbacks for the pings and the end of each HTTP/2 connection. */
   readonly sessionEvents?: SessionEvents;
 }
 
@@ -89,10 +94,13 @@ export interface ListenDependencies {
   readonly log?: Logger | undefined;
 }
 
+/** An address on which a server accepts connections, as `GrpcServer.listen` returns it. */
 export interface Listener {
   /** The bound address. */
   readonly address: string;
+  /** The bound port, or 0 for a Unix socket. */
   readonly port: number;
+  /** The HTTP/2 connections that are open now. */
   readonly sessions: ReadonlySet<Http2Session>;
   /** Replaces the certificates used for new connections. */
   setSecureContext(options: SecureContextOptions): void;
@@ -140,6 +148,7 @@ export function acceptor(options: ListenOptions, dependencies: ListenDependencie
   };
 }
 
+/** Serves connections that were accepted elsewhere. */
 export interface Acceptor extends Pick<Listener, "sessions" | "drain" | "close"> {
   /** Serves a connection. If it uses TLS, the handshake must be complete. */
   accept(stream: Duplex): void;

@@ -21,6 +21,7 @@ export type HeaderList = readonly string[];
  * `prepareHeaders(list)`.
  */
 export interface PreparedHeaders {
+  /** The names and values, which must not be modified. */
   readonly list: HeaderList;
 }
 
@@ -60,13 +61,16 @@ export interface StreamReceiver {
   onWritable(): void;
 }
 
+/** One request and its response on an HTTP/2 connection. */
 export interface Http2Stream {
   /**
    * The stream id. It is 0 while a client stream is queued behind the peer's
    * MAX_CONCURRENT_STREAMS.
    */
   readonly id: number;
+  /** The connection that carries the stream. */
   readonly session: Http2Session;
+  /** The object to which the stream delivers its input. */
   receiver: StreamReceiver;
   /** Arbitrary data for the stream's owner. */
   context: unknown;
@@ -115,9 +119,11 @@ export interface Http2Stream {
 
 /** One HTTP/2 connection, on a server or a client. */
 export interface Http2Session {
+  /** True on the end that accepted the connection. */
   readonly isServer: boolean;
   /** The peer's address, as "address:port" or "[address]:port". It is "unix:" for a Unix socket. */
   readonly remoteAddress: string;
+  /** The address of this end, in the same form as `remoteAddress`. */
   readonly localAddress: string;
   /** True if the connection uses TLS. */
   readonly secure: boolean;
@@ -140,6 +146,7 @@ export interface Http2Session {
    * have this property.
    */
   readonly keepsOutput?: boolean;
+  /** The number of streams that are open now. */
   readonly activeStreams: number;
   /** The total number of streams opened. */
   readonly streamsStarted: number;
@@ -155,6 +162,7 @@ export interface Http2Session {
    * not parse messages.
    */
   messagesSent: number;
+  /** Number of gRPC messages received on all streams. */
   messagesReceived: number;
   /**
    * Bytes buffered for this peer: output not yet passed to the socket, and input not yet consumed.
@@ -172,6 +180,7 @@ export interface Http2Session {
    * activity.
    */
   readonly framesSent: number;
+  /** True once the connection has ended, for any reason. */
   readonly closed: boolean;
   /**
    * The peer's SETTINGS_MAX_HEADER_LIST_SIZE, or Infinity if it sent none. The session does not
@@ -212,6 +221,7 @@ export interface SessionEvents {
   onPing?(session: Http2Session): void;
 }
 
+/** Receives the requests of a server's HTTP/2 connections. */
 export interface ServerHandler extends SessionEvents {
   /**
    * Called for each request after its headers have been validated. Returns the receiver for the
@@ -238,6 +248,7 @@ export interface ClientHandler extends SessionEvents {
   onGoAway?(session: ClientHttp2Session, errorCode: number, debug: string): void;
 }
 
+/** The client's end of an HTTP/2 connection, which opens the streams. */
 export interface ClientHttp2Session extends Http2Session {
   /**
    * Opens a stream. If the peer's MAX_CONCURRENT_STREAMS is reached, the request is queued, up to
@@ -261,7 +272,9 @@ export interface ClientHttp2Session extends Http2Session {
   readonly farewell: GoAwayInfo | undefined;
 }
 
+/** Describes a GOAWAY frame that a server has sent. */
 export interface GoAwayInfo {
+  /** The HTTP/2 error code, which is 0 for a graceful close. */
   readonly errorCode: number;
   /**
    * True if the server accepted some requests and reported no error. It only wants later requests
@@ -270,71 +283,75 @@ export interface GoAwayInfo {
   readonly isRenewal: boolean;
 }
 
-/**
- * Limits and buffer sizes of HTTP/2 connections. Every option has a default in
- * `defaultHttp2Options`.
- */
+/** Limits and buffer sizes of HTTP/2 connections. */
 export interface Http2Options {
   /**
    * Maximum number of streams that the peer may have open at once. A server always advertises a
-   * finite value.
+   * finite value. Default 10,000.
    */
   readonly maxConcurrentStreams?: number;
-  /**
-   * The receive window of each stream, in bytes. `connectionWindowBytes` is the window of the whole
-   * connection.
-   */
+  /** The receive window of each stream. Default 1 MiB. */
   readonly streamWindowBytes?: number;
+  /** The receive window that all streams of a connection share. Default 8 MiB. */
   readonly connectionWindowBytes?: number;
-  /** The largest frame payload that we accept (SETTINGS_MAX_FRAME_SIZE). */
+  /** The largest frame payload that we accept (SETTINGS_MAX_FRAME_SIZE). Default 16 KiB. */
   readonly maxFrameBytes?: number;
   /**
    * Maximum size of a decoded header list, counting name, value and 32 bytes per field. A larger
-   * list gets status 431 or a stream reset, and a far larger list closes the connection.
+   * list gets status 431 or a stream reset, and a far larger list closes the connection. Default 64
+   * KiB on a server and 4 MiB on a channel.
    */
   readonly headerListBytesMax?: number;
-  /**
-   * The size of the HPACK dynamic table that the peer's encoder may use. `encoderTableBytesMax`
-   * limits the table of our own encoder.
-   */
+  /** The size of the HPACK dynamic table that the peer's encoder may use. Default 4,096. */
   readonly headerTableBytes?: number;
+  /** Maximum size of the HPACK dynamic table for outgoing headers. Default 4,096. */
   readonly encoderTableBytesMax?: number;
-  /** Maximum number of CONTINUATION frames in one header block. */
+  /**
+   * Maximum number of CONTINUATION frames in one header block. Default 64 on a server and 1,024 on
+   * a channel.
+   */
   readonly continuationsMax?: number;
   /**
    * Maximum number of SETTINGS frames per second. The options below limit other cheap frames in the
-   * same way. Exceeding a limit closes the connection with ENHANCE_YOUR_CALM.
+   * same way. Exceeding a limit closes the connection with ENHANCE_YOUR_CALM. Default 200.
    */
   readonly settingsPerSecondMax?: number;
+  /** The rate limit for PING frames. Default 50,000. */
   readonly pingsPerSecondMax?: number;
+  /** The rate limit for DATA frames without a payload. Default 1,000. */
   readonly emptyDataPerSecondMax?: number;
+  /** The rate limit for stream resets. Default 5,000. */
   readonly resetsPerSecondMax?: number;
+  /** The rate limit for PRIORITY frames. Default 2,000. */
   readonly prioritiesPerSecondMax?: number;
+  /** The rate limit for WINDOW_UPDATE frames. Default 20,000. */
   readonly windowUpdatesPerSecondMax?: number;
+  /** The rate limit for frames of unknown types. Default 1,000. */
   readonly unknownFramesPerSecondMax?: number;
-  /**
-   * Maximum bytes buffered for one peer before its new streams are refused. `totalBytesMax` is the
-   * same limit for all sessions of a listener or client together.
-   */
+  /** Maximum bytes buffered for one peer before its new streams are refused. Default 64 MiB. */
   readonly sessionBytesMax?: number;
+  /** Like `sessionBytesMax`, for all sessions of a listener or client together. Default 512 MiB. */
   readonly totalBytesMax?: number;
   /**
    * A stream stops being writable when its buffered output exceeds this size. `onWritable` is
-   * called once it falls to `streamLowWaterBytes`.
+   * called once it falls to `streamLowWaterBytes`. Default 64 KiB.
    */
   readonly streamHighWaterBytes?: number;
+  /** The buffered output at which a blocked stream becomes writable again. Default 16 KiB. */
   readonly streamLowWaterBytes?: number;
   /**
    * Time limit for the peer to send its connection preface and SETTINGS, and to complete any header
-   * block that it starts.
+   * block that it starts. Default 10,000.
    */
   readonly handshakeTimeoutMs?: number;
   /**
    * The connection is destroyed if output is pending and the socket accepts no bytes for this long.
+   * Default 60,000.
    */
   readonly writeStallTimeoutMs?: number;
   /**
    * Streams that cannot send for this long are reset, but only while a memory limit is exceeded.
+   * Default 10,000.
    */
   readonly streamStallTimeoutMs?: number;
   /**
@@ -342,7 +359,10 @@ export interface Http2Options {
    * sends each whole request before it starts the next, so that a small one cannot overtake a large one.
    */
   readonly keepsOrder?: boolean;
-  /** Client only. Maximum number of requests queued behind the peer's MAX_CONCURRENT_STREAMS. */
+  /**
+   * Client only. Maximum number of requests queued behind the peer's MAX_CONCURRENT_STREAMS.
+   * Default 10,000.
+   */
   readonly pendingStreamsMax?: number;
 }
 

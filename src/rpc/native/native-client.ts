@@ -32,6 +32,7 @@ import { monitor, type Opener, openServing } from "./native-failover.ts";
 import { NativeWatch, type NativeWatchOptions } from "./native-watch.ts";
 import { normalizeRequest } from "./normalize-request.ts";
 
+/** The addresses, credentials and time limits of `NativeClient.connect`. */
 export interface NativeClientOptions {
   /**
    * The server's address: "host:port", "tcp://host:port" or "tls://host:port". The default port is
@@ -42,9 +43,29 @@ export interface NativeClientOptions {
   /** TLS options. Setting them enables TLS, as does a "tls://" address. */
   readonly tls?: ConnectionOptions;
   /** Credentials for a server that has authentication enabled. */
-  readonly auth?: { readonly name: string; readonly password: string } | { readonly token: string };
+  readonly auth?:
+    | {
+        /** The user to log in as. */
+        readonly name: string;
+        /** The user's password in plain text. */
+        readonly password: string;
+      }
+    | {
+        /** A token from an earlier login, instead of a name and password. */
+        readonly token: string;
+      };
   /** @deprecated Use `auth`. */
-  readonly user?: { readonly name: string; readonly password: string } | { readonly token: string };
+  readonly user?:
+    | {
+        /** The user to log in as. */
+        readonly name: string;
+        /** The user's password in plain text. */
+        readonly password: string;
+      }
+    | {
+        /** A token from an earlier login, instead of a name and password. */
+        readonly token: string;
+      };
   /** Time limit for each request. The default is Infinity, and 0 also means no limit. */
   readonly timeoutMs?: number;
   /** Time limit for each connection attempt. The default is `timeoutMs`. */
@@ -129,7 +150,13 @@ export class NativeClient implements AsyncDisposable {
   async set(
     key: Bytes,
     value: Bytes,
-    more?: DeepPartial<Native.SetRequest> & { readonly ttlMs?: number },
+    more?: DeepPartial<Native.SetRequest> & {
+      /**
+       * Deletes the key after this time, rounded up to whole seconds. By default, it does not
+       * expire.
+       */
+      readonly ttlMs?: number;
+    },
   ): Promise<Native.SetResponse> {
     const pair = { key: keyOf(key), value: toBytes(value, "Cannot set a key") };
     if (!more || (more.ttlMs ?? false) === false || more.lease)
@@ -176,7 +203,10 @@ export class NativeClient implements AsyncDisposable {
   }
 
   /** Grants a lease. The TTL is rounded up to whole seconds, which is the protocol's unit. */
-  grantLease(options: { readonly ttlMs: number }): Promise<Native.LeaseGrantResponse>;
+  grantLease(options: {
+    /** How long the lease lasts without a renewal. */
+    readonly ttlMs: number;
+  }): Promise<Native.LeaseGrantResponse>;
   /** @deprecated Use `grantLease({ ttlMs })`. */
   grantLease(ttlSeconds: number): Promise<Native.LeaseGrantResponse>;
   async grantLease(input: { readonly ttlMs: number } | number): Promise<Native.LeaseGrantResponse> {
@@ -258,6 +288,7 @@ export class NativeClient implements AsyncDisposable {
     await Promise.all([this.#connection?.close(), ...this.#left]);
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -18,6 +18,7 @@ import type { ClientConnection } from "./client-connection.ts";
 import { exchanges } from "./exchanges.ts";
 import { printableEvent } from "./printable-replies.ts";
 
+/** Lets the caller of `NativeClient.watch` observe reconnects. */
 export interface NativeWatchOptions {
   /** Called when the connection is lost and the watch will resume. No events are missed. */
   readonly onInterrupted?: (error: Error) => void;
@@ -39,6 +40,10 @@ const transientCodes: readonly number[] = [
   Status.RESOURCE_EXHAUSTED,
 ];
 
+/**
+ * The events of one `NativeClient.watch`, for a single consumer. After a lost connection, it
+ * resumes without losing or repeating events.
+ */
 export class NativeWatch implements AsyncIterableIterator<Event> {
   readonly #request: WatchCreateRequest;
   readonly #dependencies: NativeWatchDependencies;
@@ -94,6 +99,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
     }
   }
 
+  /** Waits for the next event, and reconnects first if the connection was lost. */
   async next(): Promise<IteratorResult<Event, undefined>> {
     while (this.#at === this.#events.length) {
       this.#events = [];
@@ -109,6 +115,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
     return { done: false, value: this.#events[this.#at++] as Event };
   }
 
+  /** Cancels the watch and discards its unread events. Leaving a loop calls this. */
   async return(): Promise<IteratorResult<Event, undefined>> {
     const source = this.#source;
     this.#end(undefined);
@@ -118,6 +125,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
     return { done: true, value: undefined };
   }
 
+  /** Returns this object, so all loops share one position. */
   [Symbol.asyncIterator](): this {
     return this;
   }

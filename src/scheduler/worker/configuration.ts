@@ -8,6 +8,10 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 /** The values that have changed, keyed by variable name. */
 export type ConfigurationChange = Readonly<Record<string, string>>;
 
+/**
+ * The current values of the configuration keys that the worker's specification names. The agent
+ * sends updates while the worker runs.
+ */
 export class Configuration implements AsyncIterable<ConfigurationChange> {
   readonly #environment: Readonly<Record<string, string | undefined>>;
   readonly #listeners = new Set<(change: ConfigurationChange) => void>();
@@ -25,6 +29,7 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
    * the variable is not set, returns `missing`, or undefined.
    */
   get(name: string): string | undefined;
+  /** Returns the variable's current value, or `missing` if it is not set. */
   get(name: string, missing: string): string;
   get(name: string, missing?: string): string | undefined {
     this.#begin();

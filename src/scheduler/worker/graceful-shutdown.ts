@@ -5,6 +5,7 @@ import { AsyncResource } from "node:async_hooks";
 import { callAbortController } from "../../base/async/call-signal.ts";
 import type { Clock } from "../../io/time/clock.ts";
 
+/** The remaining grace period, which the callbacks of `worker.onStopping` receive. */
 export interface Stopping {
   /** Milliseconds until the agent kills the process. The value decreases on each read. */
   readonly timeLeftMs: number;

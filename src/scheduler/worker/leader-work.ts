@@ -11,6 +11,7 @@ import type { Leadership } from "../../client/recipes/election.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 
+/** One period of leadership, which the work of `worker.lead` receives. */
 export interface Term {
   /**
    * Aborts when leadership is lost or the worker is stopping. Stop the work then, because another
@@ -26,6 +27,7 @@ export interface Term {
   readonly isOurs: Comparison;
 }
 
+/** Controls how soon another instance replaces a dead leader in `worker.lead`. */
 export interface LeadOptions {
   /**
    * TTL of the leader's lease, which is how long other candidates wait if this process is killed.

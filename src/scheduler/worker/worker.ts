@@ -36,6 +36,10 @@ export interface WorkerDependencies extends GracefulShutdownDependencies {
 /** Interval between heartbeats. By default, the agent restarts a worker after 30 s without one. */
 const heartbeatMs = 2_000;
 
+/**
+ * The type of `worker`, through which a program talks to the agent that runs it. Every member also
+ * works without an agent.
+ */
 export class Worker {
   /** Whether an agent runs this program. */
   readonly isManaged: boolean;
@@ -54,7 +58,16 @@ export class Worker {
    */
   readonly fencingToken: number;
   /** The index of this thread, and the number of threads in the instance. */
-  readonly thread: { readonly index: number; readonly count: number };
+  readonly thread: {
+    /** The position of this thread, starting from 0. */
+    readonly index: number;
+    /** The number of threads, which is 1 unless the worker runs in threads. */
+    readonly count: number;
+  };
+  /**
+   * The current values of the configuration keys that the worker's specification names. The agent
+   * sends updates while the worker runs.
+   */
   readonly configuration: Configuration;
   readonly #environment: WorkerOptions["environment"];
   readonly #dependencies: WorkerDependencies;

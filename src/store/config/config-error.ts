@@ -14,7 +14,12 @@ export class ConfigError extends Error {
 
   constructor(
     message: string,
-    options: { readonly hint?: string; readonly exitCode?: 1 | 2 } = {},
+    options: {
+      /** A suggested remedy. Defaults to "". */
+      readonly hint?: string;
+      /** The exit status for a program that stops on this error. Defaults to 1. */
+      readonly exitCode?: 1 | 2;
+    } = {},
   ) {
     super(message);
     this.hint = options.hint ?? "";

@@ -37,6 +37,7 @@ import { putMessage } from "./put-message.ts";
 import { Retention } from "./retention.ts";
 import { TopicKeys } from "./topic-keys.ts";
 
+/** The key prefix, retention limits and reader lease of `PortalTopics`. */
 export interface PortalTopicsOptions {
   /** The prefix of all keys. Default "/micro/topics/". */
   readonly prefix?: string;
@@ -53,10 +54,13 @@ export interface PortalTopicsOptions {
   readonly ttlSeconds?: number;
 }
 
+/** The client, clock and logger of `PortalTopics`. */
 export interface PortalTopicsDependencies {
   /** The store's client. Closing the topics does not close it. */
   readonly client: KeyspaceClient;
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Receives reports of problems. By default, errors become process warnings. */
   readonly log?: Logger;
 }
 
@@ -154,6 +158,7 @@ export class PortalTopics implements Topics {
     await waitAtMost(this.#dependencies.clock, leaveTimeoutMs, ignoreClosed(this.#kept.close()));
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -24,6 +24,7 @@ const pickers: ReadonlyMap<string, PickerFactory> = new Map(
   Object.entries({ ...builtInPickers, ...ownPickers }),
 );
 
+/** The factories of the `outlier_detection` and `weighted_round_robin` policies. */
 export const balancers = spreadBalancers(ownPickers);
 
 /** Returns false, and logs the reason, if the entry names a policy but its config is invalid. */
@@ -117,10 +118,13 @@ function durationMsOf(reader: ConfigReader, name: string, fallback: number): num
 
 /** A duration in the form that grpc-js uses in service configs. */
 export interface Duration {
+  /** The whole seconds of the duration. */
   seconds: number;
+  /** The nanoseconds in addition to `seconds`. */
   nanos: number;
 }
 
+/** Converts a duration to whole milliseconds, dropping any fraction. */
 export function durationToMs({ seconds, nanos }: Duration): number {
   return Math.trunc(seconds * 1000 + nanos / 1e6);
 }

@@ -8,30 +8,46 @@ import { log } from "../logging.ts";
 import { unlimited } from "../options.ts";
 import { messageOf } from "../statuses.ts";
 
+/** The certificate authorities that a provider currently trusts. */
 export interface CaCertificateUpdate {
+  /** The trusted certificates in PEM format. */
   caCertificate: Buffer;
 }
 
+/** The certificate and key with which a process currently identifies itself. */
 export interface IdentityCertificateUpdate {
+  /** The certificate chain in PEM format. */
   certificate: Buffer;
+  /** The certificate's private key in PEM format. */
   privateKey: Buffer;
 }
 
 /** A listener receives null if the certificates are unavailable. */
 export type CaCertificateUpdateListener = (update: CaCertificateUpdate | null) => void;
+/** Receives a new certificate and key, or null if they are unavailable. */
 export type IdentityCertificateUpdateListener = (update: IdentityCertificateUpdate | null) => void;
 
+/** Supplies certificates that may be rotated while the process runs. */
 export interface CertificateProvider {
+  /** Subscribes to the trusted certificate authorities. */
   addCaCertificateListener(listener: CaCertificateUpdateListener): void;
+  /** Ends a subscription of `addCaCertificateListener`. */
   removeCaCertificateListener(listener: CaCertificateUpdateListener): void;
+  /** Subscribes to the process's own certificate and key. */
   addIdentityCertificateListener(listener: IdentityCertificateUpdateListener): void;
+  /** Ends a subscription of `addIdentityCertificateListener`. */
   removeIdentityCertificateListener(listener: IdentityCertificateUpdateListener): void;
 }
 
+/** The files that a provider reads. Set `certificateFile`, `caCertificateFile` or both. */
 export interface FileWatcherCertificateProviderConfig {
+  /** The path of the certificate chain. It requires `privateKeyFile`. */
   certificateFile?: string | undefined;
+  /** The path of the private key. It requires `certificateFile`. */
   privateKeyFile?: string | undefined;
+  /** The path of the trusted certificate authorities. */
   caCertificateFile?: string | undefined;
+  /** The interval at which the files are read again. */
   refreshIntervalMs: number;
 }
 

@@ -13,11 +13,15 @@ import { MessageCall } from "./message-call.ts";
  * interceptors replace those of its client.
  */
 export interface InterceptorChoice {
+  /** Interceptors that wrap the call. The first one is the outermost. */
   interceptors?: Interceptor[];
+  /** Functions that each choose an interceptor for the called method. */
   interceptor_providers?: InterceptorProvider[];
 }
 
+/** The deadline, credentials and interceptors of one call. */
 export interface CallOptions extends InterceptorChoice {
+  /** When the call fails with DEADLINE_EXCEEDED. By default, it has no deadline. */
   deadline?: Deadline;
   /** Overrides the `:authority` header. */
   host?: string;
@@ -26,16 +30,23 @@ export interface CallOptions extends InterceptorChoice {
    * cancellation, as selected by `propagate_flags`.
    */
   parent?: ServerSurfaceCall;
+  /** The bits of `propagate` that select what the call inherits from `parent`. Default: all. */
   propagate_flags?: number;
+  /** Credentials for this call, in addition to those of the channel. */
   credentials?: CallCredentials;
 }
 
+/** The options of a call, as a client interceptor receives them. */
 export interface InterceptorOptions extends CallOptions {
+  /** The path and the serializers of the called method. */
   method_definition: ClientMethodDefinition;
 }
 
+/** Creates the next call in the chain, which an interceptor wraps. */
 export type NextCall = (options: InterceptorOptions) => InterceptingCallInterface;
+/** Wraps a client call, usually as `new InterceptingCall(nextCall(options), requester)`. */
 export type Interceptor = (options: InterceptorOptions, nextCall: NextCall) => InterceptingCall;
+/** Returns the interceptor for a method, or nothing to leave its calls unchanged. */
 export type InterceptorProvider = (
   method: ClientMethodDefinition,
 ) => Interceptor | null | undefined;

@@ -4,22 +4,31 @@
 import type { Untyped } from "../definitions.ts";
 import { Metadata } from "../metadata.ts";
 
+/** Identifies the call for which credentials generate metadata. */
 export interface CallMetadataOptions {
+  /** The method's path, in the form "/package.Service/Method". */
   method_name: string;
+  /** The service's URL, in the form `https://host/package.Service`. */
   service_url: string;
 }
 
+/** Passes the authentication metadata of one call, or an error, to its callback. */
 export type CallMetadataGenerator = (
   options: CallMetadataOptions,
   callback: (error: Error | null, metadata?: Metadata) => void,
 ) => void;
 
+/** The headers that a client of google-auth-library returns. */
 type GoogleHeaders = Record<string, string> | Iterable<[string, string]>;
 
 /** A client from any version of google-auth-library. */
 export type OAuth2Client =
-  | { getRequestHeaders(url?: string): Promise<GoogleHeaders> }
   | {
+      /** Resolves to the headers that authenticate a request to `url`. */
+      getRequestHeaders(url?: string): Promise<GoogleHeaders>;
+    }
+  | {
+      /** The callback form of `getRequestHeaders`, which older clients have. */
       getRequestMetadata(
         url: string,
         callback: (error: Error | null, headers?: GoogleHeaders) => void,
@@ -28,6 +37,7 @@ export type OAuth2Client =
 
 /** Generates the authentication metadata for each call. */
 export abstract class CallCredentials {
+  /** Creates call credentials that invoke a function for each call's metadata. */
   static createFromMetadataGenerator(generator: CallMetadataGenerator): CallCredentials {
     return new GeneratorCredentials(
       (options) => fromCallback((callback) => generator(options, callback)),
@@ -35,6 +45,7 @@ export abstract class CallCredentials {
     );
   }
 
+  /** Creates call credentials that take their headers from a client of google-auth-library. */
   static createFromGoogleCredential(client: OAuth2Client): CallCredentials {
     return new GeneratorCredentials(
       async ({ service_url: url }) => {
@@ -50,12 +61,14 @@ export abstract class CallCredentials {
     );
   }
 
+  /** Creates call credentials that add no metadata. */
   static createEmpty(): CallCredentials {
     return new GeneratorCredentials(async () => new Metadata(), []);
   }
 
   /** This overload cannot be called. It makes the class assignable to that of the real grpc-js. */
   abstract generateMetadata(this: never, ...foreign: Untyped[]): Untyped;
+  /** Resolves to the metadata that authenticates one call. */
   abstract generateMetadata(options: CallMetadataOptions): Promise<Metadata>;
 
   /** Returns credentials that generate the metadata of both `this` and `other`. */

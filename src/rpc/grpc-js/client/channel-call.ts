@@ -39,8 +39,11 @@ import type {
 import { ReceivedHeaders } from "./response-rules.ts";
 import type { TransportShare } from "./shared-transport.ts";
 
+/** A client call that sends and receives serialized messages. */
 export interface BytesCall extends Omit<InterceptingCallInterface, "sendMessage" | "start"> {
+  /** Sends the request headers, and directs the call's inbound events to `listener`. */
   start(metadata: Metadata, listener: InterceptingListener): void;
+  /** Adds call credentials to those of the channel. Call it before `start`. */
   setCredentials(credentials: CallCredentials): void;
 }
 

@@ -11,9 +11,11 @@ import { tlsDefaults } from "../tls-defaults.ts";
 import { CallCredentials } from "./call-credentials.ts";
 import { type SecureConnector, startTls } from "./handshake.ts";
 
+/** Controls how a client verifies the server's certificate. */
 export interface VerifyOptions {
   /** Replaces the default host name check. Return an error to reject the server. */
   checkServerIdentity?: (hostname: string, certificate: PeerCertificate) => Error | undefined;
+  /** Whether to refuse a peer whose certificate fails verification. Default true. */
   rejectUnauthorized?: boolean;
 }
 
@@ -24,10 +26,15 @@ export abstract class ChannelCredentials {
   /** The call credentials, if the credentials come from `compose`. */
   declare readonly callCredentials?: CallCredentials | undefined;
 
+  /** Creates credentials for connections without TLS. */
   static createInsecure(): ChannelCredentials {
     return new InsecureCredentials();
   }
 
+  /**
+   * Creates TLS credentials from PEM data. Without root certificates, the default authorities are
+   * trusted. A client certificate needs both the private key and the chain.
+   */
   static createSsl(
     rootCerts?: Buffer | null,
     privateKey?: Buffer | null,
@@ -51,6 +58,7 @@ export abstract class ChannelCredentials {
     return ChannelCredentials.createFromSecureContext(context, verifyOptions);
   }
 
+  /** Creates TLS credentials from a secure context of `node:tls`. */
   static createFromSecureContext(
     secureContext: SecureContext,
     verifyOptions?: VerifyOptions,
@@ -58,12 +66,15 @@ export abstract class ChannelCredentials {
     return new TlsCredentials({ secureContext, ...verificationOf(verifyOptions) });
   }
 
+  /** Returns credentials that also apply `callCredentials` to every call. Throws without TLS. */
   compose(callCredentials: CallCredentials): ChannelCredentials {
     if (!this._isSecure()) throw new Error("Cannot compose insecure credentials");
     return new ComposedCredentials(this, callCredentials);
   }
 
+  /** Returns true if connections use TLS. */
   abstract _isSecure(): boolean;
+  /** Returns true if both credentials secure connections in the same way. */
   abstract _equals(other: ChannelCredentials): boolean;
   /** Creates the connector for a channel's connections. It must return `callCredentials` to calls. */
   abstract _createSecureConnector(
@@ -180,13 +191,24 @@ function staticConnector(
 
 /** Functions that create and combine channel and call credentials. */
 export const credentials = {
+  /** Creates credentials for connections without TLS. */
   createInsecure: ChannelCredentials.createInsecure,
+  /**
+   * Creates TLS credentials from PEM data. Without root certificates, the default authorities are
+   * trusted. A client certificate needs both the private key and the chain.
+   */
   createSsl: ChannelCredentials.createSsl,
+  /** Creates TLS credentials from a secure context of `node:tls`. */
   createFromSecureContext: ChannelCredentials.createFromSecureContext,
+  /** Creates call credentials that invoke a function for each call's metadata. */
   createFromMetadataGenerator: CallCredentials.createFromMetadataGenerator,
+  /** Creates call credentials that take their headers from a client of google-auth-library. */
   createFromGoogleCredential: CallCredentials.createFromGoogleCredential,
+  /** Creates call credentials that add no metadata. */
   createEmpty: CallCredentials.createEmpty,
+  /** Adds call credentials to channel credentials, which must use TLS. */
   combineChannelCredentials: combine<ChannelCredentials>,
+  /** Returns call credentials that generate the metadata of all arguments. */
   combineCallCredentials: combine<CallCredentials>,
 };
 

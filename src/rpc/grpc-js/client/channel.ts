@@ -58,6 +58,7 @@ export class Channel {
     setMaxListeners(0, this.#closing.signal);
   }
 
+  /** Refuses new calls and cancels those that wait for a connection. In-flight calls may finish. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -66,6 +67,7 @@ export class Channel {
     this.#share.release();
   }
 
+  /** Returns the channel's target, including its scheme. */
   getTarget(): string {
     return this.#target;
   }
@@ -105,6 +107,9 @@ export class Channel {
     return { kind: "channel", id: channelzIdOf(this.#share.transport), name: this.#writtenTarget };
   }
 
+  /**
+   * Creates a call with serialized messages, without interceptors. Throws if the channel is closed.
+   */
   createCall(
     path: string,
     deadline: Deadline,

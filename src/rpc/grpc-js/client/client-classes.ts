@@ -11,16 +11,21 @@ import type {
 import type { ChannelCredentials } from "./channel-credentials.ts";
 import { Client, type ClientOptions } from "./client.ts";
 
+/** A client with one function for each method of its service. */
 export interface ServiceClient extends Client {
   [method: string]: (...args: Untyped[]) => Untyped;
 }
 
+/** The client class of one service, as `makeClientConstructor` returns it. */
 export interface ServiceClientConstructor {
   new (address: string, credentials: ChannelCredentials, options?: ClientOptions): ServiceClient;
+  /** The service's methods, in the form that `Server.addService` takes. */
   service: ServiceDefinition;
+  /** The name that was passed to `makeClientConstructor`. */
   serviceName: string;
 }
 
+/** A protobuf package, with its nested packages, client classes and message types by name. */
 export interface GrpcObject {
   [name: string]: GrpcObject | ServiceClientConstructor | ProtobufTypeDefinition;
 }

@@ -25,34 +25,48 @@ import {
   type UnaryCallback,
 } from "./surface-calls.ts";
 
+/** The parts of a call that a `CallInvocationTransformer` may replace. */
 export interface CallProperties<Request = Untyped, Response = Untyped> {
+  /** The request message, unless the method streams its requests. */
   argument?: Request;
+  /** The request headers to send. */
   metadata: Metadata;
+  /** The emitter or stream that the application receives. */
   call: ClientUnaryCall;
+  /** The channel that will carry the call. */
   channel: ChannelInterface;
+  /** The path and the serializers of the called method. */
   methodDefinition: ClientMethodDefinition<Request, Response>;
+  /** The deadline, credentials and interceptors of one call. */
   callOptions: CallOptions;
+  /** Receives the result, unless the method streams its responses. */
   callback?: UnaryCallback<Response> | undefined;
 }
 
 /** A function that may replace any property of a call before the call starts. */
 export type CallInvocationTransformer = (properties: CallProperties) => CallProperties;
 
+/** The options of a client's channel, together with its interceptors. */
 export interface ClientOptions extends ChannelOptions, InterceptorChoice {
+  /** An existing channel to use. The address, credentials and channel options are then ignored. */
   channelOverride?: ChannelInterface;
+  /** Creates the client's channel, unless `channelOverride` is set. */
   channelFactoryOverride?: (
     address: string,
     credentials: ChannelCredentials,
     options: ClientOptions,
   ) => ChannelInterface;
+  /** Runs before each call, and may replace any of its properties. */
   callInvocationTransformer?: CallInvocationTransformer;
 }
 
+/** The optional metadata and options of a call with a response stream. */
 type Settings =
   | []
   | [metadata: Metadata, options?: CallOptions | undefined]
   | [options: CallOptions | undefined];
 
+/** The optional metadata and options of a call with a single response, and then its callback. */
 type SettingsAndCallback<Response> =
   | [callback: UnaryCallback<Response>]
   | [metadataOrOptions: Metadata | CallOptions, callback: UnaryCallback<Response>]
@@ -95,11 +109,14 @@ export class Client {
     this[stateKey] = { channel, transform, interceptors, interceptor_providers };
   }
 
+  /** Closes the client's channel. In-flight calls may finish. */
   close(): void {
     this[stateKey].channel.close();
   }
 
+  /** This overload cannot be called. It only matches the types of the real grpc-js. */
   getChannel(this: never, ...foreign: Untyped[]): Untyped;
+  /** Returns the channel, which another client can share through `channelOverride`. */
   getChannel(): ChannelInterface;
   getChannel(): ChannelInterface {
     return this[stateKey].channel;
@@ -121,7 +138,9 @@ export class Client {
     setImmediate(checkState);
   }
 
+  /** This overload cannot be called. It only matches the types of the real grpc-js. */
   makeUnaryRequest(this: never, ...foreign: Untyped[]): Untyped;
+  /** Sends one request, and passes the response to the callback. */
   makeUnaryRequest<Request, Response>(
     path: string,
     serialize: Serialize<Request>,
@@ -144,7 +163,9 @@ export class Client {
     );
   }
 
+  /** This overload cannot be called. It only matches the types of the real grpc-js. */
   makeClientStreamRequest(this: never, ...foreign: Untyped[]): Untyped;
+  /** Returns a stream for the requests, and passes the single response to the callback. */
   makeClientStreamRequest<Request, Response>(
     path: string,
     serialize: Serialize<Request>,
@@ -165,7 +186,9 @@ export class Client {
     );
   }
 
+  /** This overload cannot be called. It only matches the types of the real grpc-js. */
   makeServerStreamRequest(this: never, ...foreign: Untyped[]): Untyped;
+  /** Sends one request, and returns the stream of responses. */
   makeServerStreamRequest<Request, Response>(
     path: string,
     serialize: Serialize<Request>,
@@ -188,7 +211,9 @@ export class Client {
     );
   }
 
+  /** This overload cannot be called. It only matches the types of the real grpc-js. */
   makeBidiStreamRequest(this: never, ...foreign: Untyped[]): Untyped;
+  /** Returns a duplex stream that takes requests and yields responses. */
   makeBidiStreamRequest<Request, Response>(
     path: string,
     serialize: Serialize<Request>,

@@ -14,17 +14,23 @@ import { type GrpcUri, uriToString } from "../target-uri.ts";
 import type { CallCredentials } from "./call-credentials.ts";
 import { parseChannelTarget } from "./targets.ts";
 
+/** A connection whose handshake has completed. */
 export interface SecureConnectResult {
+  /** The socket that carries HTTP/2 from now on. */
   socket: Socket;
+  /** True if the connection uses TLS. */
   secure: boolean;
 }
 
 /** Secures the connections of one channel. */
 export interface SecureConnector {
+  /** Performs the handshake on a connected socket. */
   connect(socket: Socket): Promise<SecureConnectResult>;
   /** Resolves when `connect` may be called, for example once the certificates are loaded. */
   waitForReady(): Promise<void>;
+  /** Returns the credentials that the channel adds to every call. */
   getCallCredentials(): CallCredentials;
+  /** Releases the connector's resources when its channel no longer needs it. */
   destroy(): void;
 }
 

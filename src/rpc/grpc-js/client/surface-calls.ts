@@ -19,28 +19,49 @@ import { type ServiceError, type StatusObject, serviceError } from "../statuses.
 import { StreamFeeder } from "../stream-feeder.ts";
 import type { InterceptingCallInterface, InterceptingListener } from "./intercepting-call.ts";
 
+/** Receives the error or the single response of a client call. */
 export type UnaryCallback<Response> = (error: ServiceError | null, value?: Response) => void;
 
+/** The methods and events that all four kinds of client calls have. */
 interface CallControl {
+  /** The outermost link of the interceptor chain, which is set when the call starts. */
   call?: InterceptingCallInterface;
+  /** Ends the call with CANCELLED, on the server too. */
   cancel(): void;
+  /** Returns the server's address, or the channel's target while the call has no connection. */
   getPeer(): string;
+  /** Returns the server's verified identity, or null while the call has no connection. */
   getAuthContext(): AuthContext | null;
+  /** Listens for the response headers. */
   on(event: "metadata", listener: (metadata: Metadata) => void): this;
+  /** Listens for the final status, which is also emitted after a success. */
   on(event: "status", listener: (status: StatusObject) => void): this;
+  /** Listens for the response headers. */
   once(event: "metadata", listener: (metadata: Metadata) => void): this;
+  /** Listens for the final status, which is also emitted after a success. */
   once(event: "status", listener: (status: StatusObject) => void): this;
 }
 
+/** The client's handle for a call with one request and one response. */
 export type ClientUnaryCall = CallControl & EventEmitter;
+/** The client's side of a call with a stream of responses. */
 export type ClientReadableStream<Response> = ClientUnaryCall &
-  ReadableOf<Response> & { deserialize: Deserialize<Response> };
+  ReadableOf<Response> & {
+    /** Converts received bytes to a response. */
+    deserialize: Deserialize<Response>;
+  };
+/** The client's side of a call with a stream of requests. */
 export type ClientWritableStream<Request> = ClientUnaryCall &
-  WritableOf<Request> & { serialize: Serialize<Request> };
+  WritableOf<Request> & {
+    /** Converts a request to the bytes that are sent. */
+    serialize: Serialize<Request>;
+  };
+/** The client's side of a call with streams in both directions. */
 export type ClientDuplexStream<Request, Response> = ClientWritableStream<Request> &
   ClientReadableStream<Response>;
 type RequestStream = CallControl & Writable & { readonly path: string };
 
+/** A client call of any of the four kinds. */
 export type Call =
   | ClientUnaryCall
   | ClientReadableStream<Untyped>

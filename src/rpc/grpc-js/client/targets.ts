@@ -43,10 +43,42 @@ export interface Target {
   resolverError?: StatusObject | undefined;
 }
 
-export type SubchannelAddress = { host: string; port: number } | { path: string };
-export type Endpoint = { addresses: SubchannelAddress[] };
-export type StatusOr<Value> = { ok: true; value: Value } | { ok: false; error: StatusObject };
+/** A TCP address or the path of a Unix socket. */
+export type SubchannelAddress =
+  | {
+      /** A host name or an IP address, without brackets. */
+      host: string;
+      /** The server's TCP port. */
+      port: number;
+    }
+  | {
+      /** The path of a Unix socket. */
+      path: string;
+    };
+/** One server that a resolver has found. */
+export type Endpoint = {
+  /** The server's addresses. The channel treats each as a separate endpoint. */
+  addresses: SubchannelAddress[];
+};
+/** Either a value or the status that explains its absence. */
+export type StatusOr<Value> =
+  | {
+      /** Marks a success. */
+      ok: true;
+      /** The result of the successful operation. */
+      value: Value;
+    }
+  | {
+      /** Marks a failure. */
+      ok: false;
+      /** The code and the message of the failure. */
+      error: StatusObject;
+    };
 
+/**
+ * Receives a resolver's result, and returns true if it accepted at least one endpoint. A channel
+ * ignores `attributes` and `note`.
+ */
 export type ResolverListener = (
   endpoints: StatusOr<Endpoint[]>,
   attributes: Record<string, unknown>,
@@ -54,19 +86,25 @@ export type ResolverListener = (
   note: string,
 ) => boolean;
 
+/** Finds the endpoints of a channel's target, and reports the full list whenever it changes. */
 export interface Resolver {
+  /** Requests a lookup. The channel calls it at the start and after connection failures. */
   updateResolution(): void;
+  /** Stops the resolver. The channel ignores its later results. */
   destroy(): void;
 }
 
+/** The class of a custom resolver, as `registerResolver` takes it. */
 export interface ResolverConstructor {
   new (target: GrpcUri, listener: ResolverListener, options: ChannelOptions): Resolver;
+  /** Returns the `:authority` header for calls to this target. */
   getDefaultAuthority(target: GrpcUri): string;
 }
 
 /** Registered resolvers by scheme. The registry is process-wide, as in grpc-js. */
 const registered = new Map<string, ResolverConstructor>();
 
+/** Makes all later channels of the process use this resolver for targets with the scheme. */
 export function registerResolver(scheme: string, resolver: ResolverConstructor): void {
   registered.set(scheme.toLowerCase(), resolver);
 }
@@ -166,6 +204,7 @@ function builtInResolver(name: string, listener: ResolverListener): Resolver {
   };
 }
 
+/** Formats an address as `host:port`, or returns the path of a Unix socket. */
 export function subchannelAddressToString(address: SubchannelAddress): string {
   return "port" in address ? formatAddress(address.host, address.port) : address.path;
 }

@@ -10,7 +10,9 @@ import { log } from "../logging.ts";
 import { messageOf } from "../statuses.ts";
 import type { SecureContextWatcher, ServerCredentials } from "./server-credentials.ts";
 
+/** Serves connections that were accepted elsewhere. */
 export interface ConnectionInjector {
+  /** Serves a connection, after a TLS handshake if the credentials require one. */
   injectConnection(connection: Duplex): void;
   /** Gracefully closes the current connections. Their calls have `graceTimeMs` to finish. */
   drain(graceTimeMs: number): void;

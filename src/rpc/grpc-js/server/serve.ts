@@ -23,6 +23,7 @@ import {
   type ServerWritableStream,
 } from "./surface-calls.ts";
 
+/** The callback with which a handler ends a call, passing an error or the single response. */
 export type sendUnaryData<Response> = (
   error: ServerErrorResponse | Partial<StatusObject> | null,
   value?: Response | null,
@@ -30,29 +31,36 @@ export type sendUnaryData<Response> = (
   flags?: number,
 ) => void;
 
+/** Handles a call with one request and one response. */
 export type handleUnaryCall<Request, Response> = (
   call: ServerUnaryCall<Request, Response>,
   callback: sendUnaryData<Response>,
 ) => void;
+/** Handles a call with a stream of requests and one response. */
 export type handleClientStreamingCall<Request, Response> = (
   call: ServerReadableStream<Request, Response>,
   callback: sendUnaryData<Response>,
 ) => void;
+/** Handles a call with one request and a stream of responses. */
 export type handleServerStreamingCall<Request, Response> = (
   call: ServerWritableStream<Request, Response>,
 ) => void;
+/** Handles a call with streams in both directions. */
 export type handleBidiStreamingCall<Request, Response> = (
   call: ServerDuplexStream<Request, Response>,
 ) => void;
 
+/** A handler for any of the four kinds of methods. */
 export type HandleCall<Request, Response> =
   | handleUnaryCall<Request, Response>
   | handleClientStreamingCall<Request, Response>
   | handleServerStreamingCall<Request, Response>
   | handleBidiStreamingCall<Request, Response>;
 
+/** A handler of any kind, with any message types. */
 export type UntypedHandleCall = HandleCall<Untyped, Untyped>;
 
+/** A service's handlers, keyed by method name. */
 export interface UntypedServiceImplementation {
   [name: string]: UntypedHandleCall;
 }
@@ -62,6 +70,7 @@ export type ForeignImplementation = Record<string, (call: Untyped, callback: Unt
 
 /** The part of a server that is needed to add a service. */
 export interface ServiceHost {
+  /** Registers the handlers for the methods of a service. */
   addService(service: ServiceDefinition, handlers: UntypedServiceImplementation): void;
 }
 

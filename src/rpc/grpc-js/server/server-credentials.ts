@@ -6,8 +6,11 @@ import { isDeepStrictEqual } from "node:util";
 import { tlsDefaults } from "../tls-defaults.ts";
 import type { ServerInterceptor } from "./server-intercepting-call.ts";
 
+/** One identity that a TLS server can present. */
 export interface KeyCertPair {
+  /** The certificate's private key in PEM format. */
   private_key: Buffer;
+  /** The certificate chain in PEM format. */
   cert_chain: Buffer;
 }
 
@@ -26,6 +29,7 @@ export abstract class ServerCredentials {
     this.#context = context ?? null;
   }
 
+  /** Creates credentials for connections without TLS. */
   static createInsecure(): ServerCredentials {
     return new StaticServerCredentials(null);
   }
@@ -70,16 +74,20 @@ export abstract class ServerCredentials {
     return { ...this._getConstructorOptions(), ...this._getSecureContextOptions() };
   }
 
+  /** Returns true if both credentials secure connections in the same way. */
   abstract _equals(other: ServerCredentials): boolean;
 
+  /** Returns true if connections use TLS. */
   _isSecure(): boolean {
     return this.#serverOptions !== null;
   }
 
+  /** Returns the TLS options that never change, or null without TLS. */
   _getConstructorOptions(): TlsOptions | null {
     return this.#serverOptions;
   }
 
+  /** Returns the current certificates, or null if there are none. */
   _getSecureContextOptions(): SecureContextOptions | null {
     return this.#context;
   }
@@ -89,18 +97,24 @@ export abstract class ServerCredentials {
     return [];
   }
 
+  /** Subscribes to replacements of the certificates. */
   _addWatcher(watcher: SecureContextWatcher): void {
     this.#watchers.add(watcher);
   }
 
+  /** Ends a subscription of `_addWatcher`. */
   _removeWatcher(watcher: SecureContextWatcher): void {
     this.#watchers.delete(watcher);
   }
 
+  /**
+   * Returns the number of subscribers, so that a subclass can stop reloading unused certificates.
+   */
   protected getWatcherCount(): number {
     return this.#watchers.size;
   }
 
+  /** Replaces the certificates for new connections. With null, new connections are refused. */
   protected updateSecureContextOptions(context: SecureContextOptions | null): void {
     this.#context = context;
     for (const watcher of this.#watchers) watcher(context);

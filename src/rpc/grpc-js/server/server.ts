@@ -27,7 +27,9 @@ import { ServedStreamCall, ServedUnaryCall } from "./served-call.ts";
 import { ServerCredentials } from "./server-credentials.ts";
 import type { ServerInterceptor } from "./server-intercepting-call.ts";
 
+/** The connection settings and interceptors of a `Server`. */
 export interface ServerOptions extends ChannelOptions {
+  /** Interceptors that wrap every call. The first one is closest to the network. */
   interceptors?: ServerInterceptor[];
 }
 
@@ -83,6 +85,7 @@ export class Server {
     }
   }
 
+  /** Unregisters all methods of a service, so that new calls get UNIMPLEMENTED. */
   removeService(service: ServiceDefinition): void {
     if (!isObject(service)) throw new Error("removeService() requires object as argument");
     for (const { path } of Object.values(service)) this.unregister(path);
@@ -120,6 +123,7 @@ export class Server {
     return true;
   }
 
+  /** Removes one method. Returns false if the path was not registered. */
   unregister(path: string): boolean {
     this.#transport.removeMethod(path);
     return this.handlers.delete(path);
@@ -146,6 +150,9 @@ export class Server {
     );
   }
 
+  /**
+   * Returns an object through which this server serves connections that were accepted elsewhere.
+   */
   createConnectionInjector(credentials: ServerCredentials): ConnectionInjector {
     checkCredentials(credentials);
     return this.#entrances.createInjector(credentials);
@@ -179,6 +186,7 @@ export class Server {
     void this.#shutDown(true).then(() => callback && process.nextTick(callback));
   }
 
+  /** Stops listening and closes all connections immediately, which cancels the in-flight calls. */
   forceShutdown(): void {
     void this.#shutDown(false);
   }

@@ -19,6 +19,7 @@ import type {
   ServerInterceptingCallInterface,
 } from "./server-intercepting-call.ts";
 
+/** The members that a handler's call has for all four kinds of methods. */
 export type ServerSurfaceCall = EventEmitter &
   Omit<ServerCallInfo, "getConnectionInfo"> & {
     /**
@@ -26,17 +27,31 @@ export type ServerSurfaceCall = EventEmitter &
      * time.
      */
     cancelled: boolean;
+    /** The request headers that the caller sent. */
     readonly metadata: Metadata;
+    /** Sends the response headers. Call it before the first response. */
     sendMetadata(metadata: Metadata): void;
+    /** Returns the method's path, in the form "/package.Service/Method". */
     getPath(): string;
   };
 
-type Responses<Response> = WritableOf<Response> & { end(trailers?: Metadata): void };
+/** The stream to which a handler writes its responses. */
+type Responses<Response> = WritableOf<Response> & {
+  /** Ends the call after the queued responses, with optional trailers. */
+  end(trailers?: Metadata): void;
+};
 
-export type ServerUnaryCall<Request, _Response> = ServerSurfaceCall & { request: Request };
+/** The handler's side of a call with one request and one response. */
+export type ServerUnaryCall<Request, _Response> = ServerSurfaceCall & {
+  /** The client's single message, already deserialized. */
+  request: Request;
+};
+/** The handler's side of a call with a stream of requests. */
 export type ServerReadableStream<Request, _Response> = ServerSurfaceCall & ReadableOf<Request>;
+/** The handler's side of a call with a stream of responses. */
 export type ServerWritableStream<Request, Response> = ServerUnaryCall<Request, Response> &
   Responses<Response>;
+/** The handler's side of a call with streams in both directions. */
 export type ServerDuplexStream<Request, Response> = ServerReadableStream<Request, Response> &
   Responses<Response>;
 

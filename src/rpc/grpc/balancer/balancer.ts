@@ -10,7 +10,9 @@ import type { MethodInfo } from "../types.ts";
 
 /** The call for which a balancer picks a subchannel. */
 export interface PickedCall {
+  /** The path, name and kind of the method. */
   readonly method: MethodInfo;
+  /** The call's options, including its metadata and `hashKey`. */
   readonly options: CallOptions;
 }
 
@@ -19,6 +21,7 @@ export interface PickedCall {
  * not throw or block.
  */
 export interface Balancer {
+  /** The combined state of the subchannels, which becomes the channel's state. */
   readonly state: Exclude<ChannelState, "SHUTDOWN">;
   /**
    * Replaces the list of subchannels, which is in the resolver's order. An endpoint that stays in
@@ -43,7 +46,9 @@ export interface Balancer {
   stop(): void;
 }
 
+/** The clock and the randomness that a channel gives its balancer. */
 export interface BalancerWorld {
+  /** The channel's source of time and timers. */
   readonly clock: Clock;
   /** Returns a random number in [0, 1). */
   readonly random: () => number;

@@ -10,6 +10,10 @@ import { LeastRequest, RoundRobin, WeightedRoundRobin } from "./pickers.ts";
 import { RingHash } from "./ring-hash.ts";
 import { type Picker, SpreadBalancer } from "./spread-balancer.ts";
 
+/**
+ * The load-balancing policies that every channel knows. "pick_first" uses one endpoint at a time,
+ * and the others connect to all endpoints.
+ */
 export type BuiltInBalancer =
   | "pick_first"
   | "round_robin"

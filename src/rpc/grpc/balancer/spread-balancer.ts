@@ -5,6 +5,9 @@
 import type { Subchannel } from "../subchannel/subchannel.ts";
 import type { Balancer, PickedCall } from "./balancer.ts";
 
+/**
+ * Chooses among the connections of a `SpreadBalancer`. It is the simplest way to write a policy.
+ */
 export interface Picker {
   /** Called before the first `pick`, and whenever either list or a weight changes. */
   update(ready: readonly Subchannel[], all: readonly Subchannel[]): void;

@@ -54,6 +54,7 @@ export class ChannelzService {
     void this.#removeWhenClosed(id, channel);
   }
 
+  /** Adds the channelz service to a server, and reports that server. */
   register(server: GrpcServer): void {
     this.#addServer(server);
     server.addService(ChannelzDefinition, this.handlers());

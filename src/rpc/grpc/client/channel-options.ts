@@ -25,6 +25,7 @@ import type { Environment } from "../subchannel/proxy-choice.ts";
 import type { BackoffOptions, Connector } from "../subchannel/subchannel.ts";
 import type { ResponseRules } from "./outcome.ts";
 
+/** The security, load balancing and limits of a `Channel`. */
 export interface ChannelOptions extends ConnectorOptions {
   /** The load-balancing policy. Defaults to the service config's choice, or else pick_first. */
   readonly balancer?: BalancerChoice;
@@ -46,6 +47,7 @@ export interface ChannelOptions extends ConnectorOptions {
    * match.
    */
   readonly authority?: string;
+  /** The user-agent header of every call. Default "grpc-portal/0.1". */
   readonly userAgent?: string;
   /**
    * The HTTP proxy to connect through, as "http://user:password@host:port", or false to connect
@@ -58,6 +60,7 @@ export interface ChannelOptions extends ConnectorOptions {
    * Default false.
    */
   readonly holdsProcess?: boolean;
+  /** Pings a silent server to detect a dead connection. By default, the channel sends no pings. */
   readonly keepalive?: KeepaliveOptions;
   /**
    * The backoff after a failed connection attempt. By default it starts at 1 s and grows by a
@@ -70,6 +73,7 @@ export interface ChannelOptions extends ConnectorOptions {
   readonly idleTimeoutMs?: number;
   /** Maximum size of a response message. Default 4 MiB. */
   readonly maxReceiveMessageBytes?: number;
+  /** Maximum size of a request message. Default 2 GiB - 1. */
   readonly maxSendMessageBytes?: number;
   /**
    * Maximum number of calls that wait for a connection. Further calls fail with RESOURCE_EXHAUSTED.
@@ -98,8 +102,11 @@ export interface ChannelOptions extends ConnectorOptions {
   readonly onStateChange?: (state: ChannelState) => void;
 }
 
+/** Replacements for the clock and randomness, intended for tests. */
 export interface ChannelDependencies {
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
+  /** Returns a random number in [0, 1), for jitter and balancing. Defaults to `Math.random`. */
   readonly random?: () => number;
   /** @internal */
   readonly network?: Network;

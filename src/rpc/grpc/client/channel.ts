@@ -43,10 +43,15 @@ export type { ChannelDependencies, ChannelOptions } from "./channel-options.ts";
 
 /** A channel's call counters and the state of its connections. */
 export interface ChannelStatistics extends StateHistoryStatistics {
+  /** The target that was passed to the constructor. Several addresses are joined with commas. */
   readonly target: string;
+  /** The connectivity when the statistics were taken. */
   readonly state: ChannelState;
+  /** Number of calls so far, including those in flight. */
   readonly callsStarted: number;
+  /** Number of calls that ended with OK. */
   readonly callsSucceeded: number;
+  /** Number of calls that ended with a status other than OK. */
   readonly callsFailed: number;
   /** Number of calls that are still waiting for a connection. */
   readonly callsWaiting: number;
@@ -61,13 +66,17 @@ export interface ChannelStatistics extends StateHistoryStatistics {
   readonly resolutionError: string;
   /** Bytes held for partially received messages. */
   readonly bufferedBytes: number;
+  /** One entry for each resolved endpoint. */
   readonly subchannels: readonly SubchannelStatistics[];
 }
 
+/** Limits how long `Channel.waitForReady` and `Channel.watchState` wait. */
 export interface WaitOptions {
+  /** Time limit for the wait, measured from now. By default there is no limit. */
   readonly timeoutMs?: number;
   /** When to stop waiting, as a Date or in milliseconds since the Unix epoch. */
   readonly deadline?: Date | number;
+  /** Ends the wait with CANCELLED when it aborts. */
   readonly signal?: AbortSignal;
 }
 
@@ -156,6 +165,7 @@ export class Channel {
     );
   }
 
+  /** The current connectivity. Reading it does not start a connection. */
   get state(): ChannelState {
     return this.#connections.state;
   }
@@ -267,6 +277,7 @@ export class Channel {
     return this.#clock.now();
   }
 
+  /** Returns a snapshot of the channel's counters, recent states and connections. */
   statistics(): ChannelStatistics {
     const { started, succeeded, failed, lastStartedMs } = this.#calls;
     const sinceLastMs = this.#clock.now() - lastStartedMs;
@@ -295,6 +306,7 @@ export class Channel {
     await closed;
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -16,20 +16,31 @@ import {
 } from "../subchannel/subchannel.ts";
 import { type Endpoint, endpointText, parseTargets, withAuthority } from "../target.ts";
 
+/** The call counters and connections of one endpoint of a channel. */
 export interface SubchannelStatistics extends StateHistoryStatistics {
   /** Identifies the subchannel within its channel, starting from 1. */
   readonly id: number;
+  /** The endpoint, as `host:port` or `unix:path`. */
   readonly address: string;
+  /** The connectivity when the statistics were taken. */
   readonly state: ChannelState;
+  /**
+   * The endpoint's relative share of calls for weighted balancers, which is 1 unless the resolver
+   * sets it.
+   */
   readonly weight: number;
+  /** Number of calls so far, including those in flight. */
   readonly callsStarted: number;
+  /** Number of calls that ended with OK. */
   readonly callsSucceeded: number;
+  /** Number of calls that ended with a status other than OK. */
   readonly callsFailed: number;
   /**
    * When the last call started, in milliseconds since the Unix epoch. Undefined before the first
    * call.
    */
   readonly lastCallStartedMs: number | undefined;
+  /** Number of calls in flight. */
   readonly activeCalls: number;
   /** Why the last connection attempt failed, or "" if it succeeded. */
   readonly lastError: string;

@@ -15,6 +15,7 @@ import type { GrpcServer } from "../server/server.ts";
 import type { ServiceHandlers } from "../server-types.ts";
 import type { DescriptorPool } from "./descriptor-pool.ts";
 
+/** Supplies the descriptors that a `ReflectionService` cannot get from the services. */
 export interface ReflectionOptions {
   /**
    * Serialized descriptor sets, as written by `buf build -o FILE` or `protoc --include_imports

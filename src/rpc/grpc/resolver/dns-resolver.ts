@@ -11,6 +11,7 @@ import { type Endpoint, targetText } from "../target.ts";
 import { DnsServiceConfig, type DnsServiceConfigDependencies } from "./dns-service-config.ts";
 import type { Resolver, ResolverListener } from "./resolver.ts";
 
+/** Controls when a channel looks up its host name, and which records it reads. */
 export interface DnsResolverOptions {
   /** Interval between periodic lookups. Default 60 s. */
   readonly refreshMs?: number;

@@ -8,6 +8,7 @@ import type { Clock } from "../../../io/time/clock.ts";
 import type { ServiceConfig } from "../service-config/service-config.ts";
 import type { TargetUri } from "../target.ts";
 
+/** One server that a resolver has found. */
 export interface ResolvedEndpoint {
   /**
    * A single address in any target form, such as `host:port`, `https://host:port` or `unix:/path`.
@@ -27,6 +28,7 @@ export interface ResolvedEndpoint {
   readonly attributes?: Readonly<Record<string, unknown>>;
 }
 
+/** The result of one successful lookup. */
 export interface Resolution {
   /** The complete list of endpoints, in order of preference. */
   readonly endpoints: readonly ResolvedEndpoint[];
@@ -37,6 +39,7 @@ export interface Resolution {
   readonly serviceConfig?: ServiceConfig | StatusError;
 }
 
+/** The callbacks through which a resolver informs its channel. */
 export interface ResolverListener {
   /** Replaces the whole list of endpoints. Endpoints that remain in it keep their connections. */
   onResolved(resolution: Resolution): void;
@@ -49,6 +52,7 @@ export interface ResolverListener {
   onLookupFailed?(reason: string): void;
 }
 
+/** Finds the endpoints of a channel's target, and reports the full list whenever it changes. */
 export interface Resolver {
   /**
    * Called when a connection is lost or an attempt fails. This is a hint, and the resolver decides
@@ -59,7 +63,9 @@ export interface Resolver {
   close(): void;
 }
 
+/** The clock and the randomness that a channel gives its resolver. */
 export interface ResolverWorld {
+  /** The channel's source of time and timers. */
   readonly clock: Clock;
   /** Returns a random number in [0, 1). */
   readonly random: () => number;

@@ -18,6 +18,7 @@ import type { LoadedMessage } from "./well-known.ts";
 
 export type { LoadedMessage };
 
+/** Controls where `loadProto` finds files and how it represents fields. */
 export interface LoadProtoOptions {
   /**
    * Directories to search for imports, in order, before the importing file's own directory.
@@ -80,15 +81,21 @@ const optionRules = grpcOptionRules<LoadProtoOptions>(
   { includeDirs: hint("use includeFolders") },
 );
 
+/** A method from `loadProto`, whose messages are plain objects without static types. */
 export interface LoadedMethod extends MethodDefinition {
+  /** The codec of the request messages. */
   readonly requestType: MessageType<LoadedMessage>;
+  /** The codec of the response messages. */
   readonly responseType: MessageType<LoadedMessage>;
 }
 
+/** A service from `loadProto`, for `GrpcServer.addService` and `createClient`. */
 export interface LoadedService extends ServiceDefinition {
+  /** The methods, keyed by the names of their handlers and client functions. */
   readonly methods: Readonly<Record<string, LoadedMethod>>;
 }
 
+/** The services and message types of the files that `loadProto` has read. */
 export interface LoadedProto {
   /** All services, keyed by full name. */
   readonly services: ReadonlyMap<string, LoadedService>;
@@ -116,7 +123,10 @@ export function loadProto(
 export function loadProto(
   files: string | readonly string[],
   options?: LoadProtoOptions,
-  dependencies?: { readonly disk?: Disk },
+  dependencies?: {
+    /** A replacement for the file system, intended for tests. */
+    readonly disk?: Disk;
+  },
 ): Promise<LoadedProto>;
 export async function loadProto(
   files: string | URL | readonly (string | URL)[],

@@ -14,38 +14,58 @@ import type { MessageType } from "../types.ts";
  */
 export type ProtobufFunctions = Pick<typeof Protobuf, "create" | "fromBinary" | "toBinary">;
 
+/** The subset of a protoc-gen-es method descriptor that `serviceOf` uses. */
 export interface GeneratedMethod {
+  /** The method's name as in the .proto file, such as "SayHello". */
   readonly name: string;
+  /** Whether the requests, the responses, both or neither are streamed. */
   readonly methodKind: "unary" | "server_streaming" | "client_streaming" | "bidi_streaming";
+  /** The schema of the request messages. */
   readonly input: Protobuf.DescMessage;
+  /** The schema of the response messages. */
   readonly output: Protobuf.DescMessage;
 }
 
+/** The subset of a protoc-gen-es file descriptor that reflection needs. */
 export interface GeneratedFile {
+  /** Identifies the file among the imports. */
   readonly name: string;
+  /** The file's `FileDescriptorProto`. */
   readonly proto: unknown;
+  /** The files that this one imports. */
   readonly dependencies: readonly GeneratedFile[];
 }
 
 /** The subset of `GenService` that `serviceOf` uses. */
 export interface GeneratedService {
+  /** The service's name with its package, such as "shop.Orders". */
   readonly typeName: string;
+  /** The .proto file that declares the service. */
   readonly file: GeneratedFile;
+  /** The methods, keyed by the names of their handlers and client functions. */
   readonly method: Readonly<Record<string, GeneratedMethod>>;
 }
 
+/** The codec that `serviceOf` creates for a protoc-gen-es message. */
 export interface GeneratedType<Schema extends Protobuf.DescMessage>
   extends MessageType<Protobuf.MessageShape<Schema>> {
+  /** Creates a complete message, with default values for the omitted fields. */
   fromPartial(init: Protobuf.MessageInitShape<Schema>): Protobuf.MessageShape<Schema>;
 }
 
+/** A `MethodDefinition` with the types of the generated method. */
 export interface AdaptedMethod<Method extends GeneratedMethod> {
+  /** The method's name as in the .proto file, such as "SayHello". */
   readonly name: string;
+  /** The codec of the request messages. */
   readonly requestType: GeneratedType<Method["input"]>;
+  /** True if the client sends a stream of messages. */
   readonly requestStream: Method["methodKind"] extends "client_streaming" | "bidi_streaming"
     ? true
     : false;
+  /** The codec of the response messages. */
   readonly responseType: GeneratedType<Method["output"]>;
+  /** True if the server sends a stream of messages. */
   readonly responseStream: Method["methodKind"] extends "server_streaming" | "bidi_streaming"
     ? true
     : false;
@@ -53,10 +73,13 @@ export interface AdaptedMethod<Method extends GeneratedMethod> {
 
 /** A `ServiceDefinition` with the types of the generated service. */
 export interface AdaptedService<Service extends GeneratedService> {
+  /** The service's name with its package, such as "shop.Orders". */
   readonly fullName: string;
+  /** The methods, keyed by the names of their handlers and client functions. */
   readonly methods: {
     readonly [Name in keyof Service["method"]]: AdaptedMethod<Service["method"][Name]>;
   };
+  /** Returns the descriptors of the service's file and its imports, for reflection. */
   readonly files: () => readonly FileInit[];
 }
 

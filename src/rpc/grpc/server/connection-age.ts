@@ -4,6 +4,10 @@
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Http2Session } from "../../http2/types.ts";
 
+/**
+ * Closes connections that are too old or idle. The server sends GOAWAY first, so that clients
+ * reconnect.
+ */
 export interface ConnectionLimits {
   /** Maximum age of a connection, with 10% jitter. By default there is no limit. */
   readonly maxConnectionAgeMs?: number;

@@ -9,6 +9,9 @@ import { checkArgument } from "../option-kinds.ts";
 import type { CallContext, ServiceHandlers } from "../server-types.ts";
 import type { GrpcServer } from "./server.ts";
 
+/**
+ * The health of a service. A client that watches a name without a status receives SERVICE_UNKNOWN.
+ */
 export type ServingStatus = "UNKNOWN" | "SERVING" | "NOT_SERVING" | "SERVICE_UNKNOWN";
 
 /** Maximum number of services that `List` returns. With more, it fails. */
@@ -44,6 +47,10 @@ export class HealthService {
     this.#notifyWatchers(service);
   }
 
+  /**
+   * Returns a service's status, or undefined if none was set. The name "" stands for the whole
+   * server.
+   */
   getStatus(service: string): ServingStatus | undefined {
     return this.#statuses.get(service);
   }

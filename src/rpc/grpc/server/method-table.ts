@@ -14,19 +14,25 @@ import type { Encoding, MethodInfo, MethodKind } from "../types.ts";
 
 /** The counters of one method. They never decrease. */
 export interface MethodStats {
+  /** Number of calls so far, including those in flight. */
   started: number;
   /** Number of finished calls, indexed by status code. */
   readonly handled: number[];
+  /** Number of request messages of all calls. */
   messagesReceived: number;
+  /** Number of response messages of all calls. */
   messagesSent: number;
   /** Total size of the received messages, excluding their 5-byte prefixes. */
   bytesReceived: number;
+  /** Total size of the response messages. */
   bytesSent: number;
 }
 
 /** Call counts of all clients that report the same API version. */
 export interface ClientCalls {
+  /** Number of calls with one request and one response. */
   unary: number;
+  /** Number of calls with a stream in either direction. */
   stream: number;
 }
 

@@ -14,8 +14,10 @@ import { abandon, repliesOf } from "./replies.ts";
 
 /** Hooks that observe or transform a call's messages. Each hook returns the message to pass on. */
 export interface MessageHooks {
+  /** Called with each request before the handler receives it. */
   // biome-ignore lint/suspicious/noExplicitAny: an interceptor sees messages of every type
   request?(message: any): unknown;
+  /** Called with each response before it is sent. */
   // biome-ignore lint/suspicious/noExplicitAny: an interceptor sees messages of every type
   response?(message: any): unknown;
 }

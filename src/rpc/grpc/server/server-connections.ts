@@ -18,6 +18,7 @@ import {
 } from "../keepalive.ts";
 import { ConnectionAge, type ConnectionLimits } from "./connection-age.ts";
 
+/** The keepalive settings and lifetime limits of a server's connections. */
 export interface ConnectionOptions extends ConnectionLimits {
   /**
    * Keepalive pings to clients. By default, the server pings after two hours of silence and waits

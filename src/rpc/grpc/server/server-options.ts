@@ -15,6 +15,7 @@ import type { TapFactory } from "./method-table.ts";
 import type { ConnectionOptions } from "./server-connections.ts";
 import type { SlowCallOptions } from "./slow-calls.ts";
 
+/** The limits, interceptors and error handling of a `GrpcServer`. */
 export interface GrpcServerOptions extends ConnectionOptions {
   /** Maximum size of a request message. Default 4 MiB. */
   readonly maxReceiveMessageBytes?: number;
@@ -54,7 +55,9 @@ export interface GrpcServerOptions extends ConnectionOptions {
   readonly sharesContext?: boolean;
 }
 
+/** Replacements for the clock and randomness, intended for tests. */
 export interface GrpcServerDependencies {
+  /** A replacement for the system clock, intended for tests. */
   readonly clock?: Clock;
   /** @internal */
   readonly network?: Network;
@@ -70,6 +73,7 @@ export interface GrpcServerDependencies {
   readonly random?: () => number;
 }
 
+/** The address, TLS settings and HTTP handlers of `GrpcServer.listen`. */
 export type GrpcListenOptions = Omit<ListenOptions, "onGrpcStream" | "sessionEvents">;
 
 /**

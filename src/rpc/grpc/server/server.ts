@@ -211,7 +211,12 @@ export class GrpcServer {
   }
 
   /** Yields every registered method with its counters. */
-  *methodStats(): IterableIterator<{ readonly method: MethodInfo; readonly stats: MethodStats }> {
+  *methodStats(): IterableIterator<{
+    /** The path, name and kind of the method. */
+    readonly method: MethodInfo;
+    /** The method's live counters, which are not a copy. */
+    readonly stats: MethodStats;
+  }> {
     for (const method of this.#methods.values()) yield { method, stats: method.stats };
   }
 
@@ -302,6 +307,7 @@ export class GrpcServer {
     return this.shutdown(graceMs);
   }
 
+  /** Calls `shutdown` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.shutdown();
   }

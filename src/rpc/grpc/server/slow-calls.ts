@@ -6,7 +6,9 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { TurnClock } from "../../../io/time/turn-clock.ts";
 import type { ServerCall } from "../server-types.ts";
 
+/** Controls how a server reports the duration of unary calls. */
 export interface SlowCallOptions {
+  /** A call that takes longer than this is passed to `report`. */
   readonly thresholdMs: number;
   /** Called for a slow call when it is answered or cancelled. */
   readonly report: (call: ServerCall, tookMs: number, code: StatusCode) => void;

@@ -10,38 +10,63 @@ import { ConfigReader } from "./config-reader.ts";
 
 /** A duration in seconds with an "s" suffix, such as "0.25s". */
 export type ConfigDuration = `${number}s`;
+/** The name of a status code, such as "UNAVAILABLE". */
 export type StatusName = keyof typeof Status;
 
+/** The load balancing, timeouts and retries of a channel, in gRPC's JSON format. */
 export interface ServiceConfig {
   /**
    * Load-balancing policies in order of preference, such as `[{ round_robin: {} }]`. The first
    * known one is used.
    */
   readonly loadBalancingConfig?: readonly LoadBalancingConfig[];
+  /** Timeouts and retry policies, each for a set of methods. */
   readonly methodConfig?: readonly MethodConfig[];
-  readonly retryThrottling?: { readonly maxTokens: number; readonly tokenRatio: number };
+  /** Suspends retries and hedging while failures have used up half of a budget of tokens. */
+  readonly retryThrottling?: {
+    /** The size of the budget, at most 1,000. A failed attempt costs one token. */
+    readonly maxTokens: number;
+    /** The number of tokens that a successful call returns to the budget. */
+    readonly tokenRatio: number;
+  };
 }
 
 /** An object with a single property, which maps a balancer's name to its config. */
 export type LoadBalancingConfig = Readonly<Record<string, Readonly<Record<string, unknown>>>>;
 
+/** The part of a service config that applies to a set of methods. */
 export interface MethodConfig {
   /**
    * The methods that this entry applies to. `{}` matches every method, and `{ service }` matches
    * all methods of a service. The most specific match wins.
    */
-  readonly name: readonly { readonly service?: string; readonly method?: string }[];
+  readonly name: readonly {
+    /** The service's full name. Omit it to match every service. */
+    readonly service?: string;
+    /** The method's name as in the .proto file. Omit it to match the whole service. */
+    readonly method?: string;
+  }[];
+  /**
+   * The time limit of each call, such as "1.5s". An earlier deadline of the call takes precedence.
+   */
   readonly timeout?: ConfigDuration;
+  /** Makes calls wait for a connection instead of failing with UNAVAILABLE. Default false. */
   readonly waitForReady?: boolean;
+  /** Maximum size of a request. A lower limit of the call or the channel takes precedence. */
   readonly maxRequestMessageBytes?: number;
+  /** Maximum size of a response. A lower limit of the call or the channel takes precedence. */
   readonly maxResponseMessageBytes?: number;
   /** Retries a call that fails with one of the listed status codes. */
   readonly retryPolicy?: {
     /** Maximum number of attempts, including the first. Values above 5 are treated as 5. */
     readonly maxAttempts: number;
+    /** The backoff before the first retry, such as "0.1s". */
     readonly initialBackoff: ConfigDuration;
+    /** The limit up to which the backoff grows, such as "5s". */
     readonly maxBackoff: ConfigDuration;
+    /** The factor by which the backoff grows after each retry. */
     readonly backoffMultiplier: number;
+    /** The status codes that cause a retry, as names or numbers. */
     readonly retryableStatusCodes: readonly (StatusName | StatusCode)[];
   };
   /**
@@ -49,8 +74,11 @@ export interface MethodConfig {
    * that are safe to run more than once.
    */
   readonly hedgingPolicy?: {
+    /** Maximum number of copies, including the first. Values above 5 are treated as 5. */
     readonly maxAttempts: number;
+    /** The delay between the starts of two attempts. Default "0s". */
     readonly hedgingDelay?: ConfigDuration;
+    /** The status codes after which the other attempts continue. Any other code ends the call. */
     readonly nonFatalStatusCodes?: readonly (StatusName | StatusCode)[];
   };
 }

@@ -11,12 +11,14 @@ import type { ClientHandler, ClientHttp2Session, Http2Options } from "../../http
 import type { Endpoint } from "../target.ts";
 import type { Connector } from "./subchannel.ts";
 
+/** The TLS and HTTP/2 settings of a channel's connections. */
 export interface ConnectorOptions {
   /**
    * TLS options. An "https://" target uses TLS even without them, and an "http://" target never
    * uses TLS.
    */
   readonly tls?: ConnectionOptions | undefined;
+  /** Overrides the flow-control windows and protocol limits of each connection. */
   readonly http2Options?: Http2Options;
   /**
    * Number of buffered output bytes above which a call applies backpressure to its writer. Default

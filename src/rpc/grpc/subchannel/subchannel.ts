@@ -51,17 +51,31 @@ const maxQuickLosses = 8;
  * change without affecting the connection.
  */
 export interface EndpointTraits {
+  /**
+   * The endpoint's relative share of calls for weighted balancers, which is 1 unless the resolver
+   * sets it.
+   */
   readonly weight: number;
+  /** Arbitrary data from the resolver, for a custom balancer. */
   readonly attributes: Readonly<Record<string, unknown>>;
 }
 
+/**
+ * The connection to one endpoint, as a balancer sees it. It stays IDLE until `connect` is called,
+ * and after a failed attempt it stays in TRANSIENT_FAILURE until its backoff ends.
+ */
 export class Subchannel {
+  /** Identifies the subchannel within its channel, starting from 1. */
   readonly id: number;
+  /** The address to which the subchannel connects. */
   readonly endpoint: Endpoint;
+  /** The weight and attributes from the latest resolution. */
   traits: EndpointTraits = { weight: 1, attributes: {} };
   /** Number of calls assigned to this subchannel. */
   callsStarted = 0;
+  /** Number of calls that ended with OK. */
   callsSucceeded = 0;
+  /** Number of calls that ended with a status other than OK. */
   callsFailed = 0;
   /** When the last call started, on the channel's monotonic clock. */
   lastCallStartedMs = 0;
@@ -102,6 +116,7 @@ export class Subchannel {
     this.#keepaliveTimeMs = options.keepalive?.timeMs ?? 0;
   }
 
+  /** The current connectivity. Reading it does not start a connection. */
   get state(): ChannelState {
     return this.#state;
   }
@@ -137,6 +152,7 @@ export class Subchannel {
     return this.lastFailure?.message ?? "";
   }
 
+  /** The statistics of all open connections, including those that are draining. */
   get connections(): ConnectionStatistics[] {
     const { clock } = this.#dependencies;
     return [...this.#sessions].map(([session, mark]) => connectionStatistics(session, mark, clock));
@@ -323,11 +339,15 @@ export class Subchannel {
   }
 }
 
+/** The exponential backoff between a channel's connection attempts. */
 export interface BackoffOptions {
+  /** The delay after the first failure. Default 1,000. */
   readonly initialMs: number;
+  /** The factor by which each delay exceeds the previous one. Default 1.6. */
   readonly factor: number;
+  /** The limit up to which the delay grows, in milliseconds. Default 120,000. */
   readonly maxMs: number;
-  /** Maximum fraction of the delay that is randomly added or subtracted. */
+  /** Maximum fraction of the delay that is randomly added or subtracted. Default 0.2. */
   readonly jitter: number;
 }
 
