@@ -85,7 +85,14 @@ export function portalDriver(client: KeyspaceClient, options: PortalDriverOption
       await mapInGroups(items, (item) => setItem(item.key, item.value, item.options));
     },
     /** The same as `setItem`, which stores bytes unchanged. */
-    setItemRaw: setItem,
+    setItemRaw: (
+      key: string,
+      value: Bytes,
+      given?: {
+        /** The time to live in seconds, as in `setItem`. */
+        readonly ttl?: number;
+      },
+    ) => setItem(key, value, given),
     /** Deletes an item, if it exists. */
     removeItem: async (key: string) => void (await keys.delete(key)),
     /** Deletes all items, or those whose key starts with `base`. */

@@ -5,51 +5,71 @@ import { z } from "zod";
 import { defineService } from "../contract/contract.ts";
 
 const stats = z.object({
-  /** Time since the process started. */
   upSeconds: z.number(),
-  /** Resident memory of the whole process. */
   memoryBytes: z.number(),
-  /** The part of the JavaScript heap that is in use. */
   heapBytes: z.number(),
-  /** CPU time that the process has used. */
   cpuSeconds: z.number(),
-  /** Number of threads, if the operating system reports it. */
   threads: z.number().optional(),
-  /** Time spent in garbage collection. */
   gcSeconds: z.number(),
-  /** Number of completed calls and messages. */
   requests: z.number(),
-  /** Number of calls and messages that failed. */
   errors: z.number(),
-  /** Number of calls and messages in flight. */
   running: z.number(),
-});
+}) satisfies z.ZodType<DebugStats>;
 
 const span = z.object({
-  /** The endpoint, such as "greeter/hello", or the topic. */
   name: z.string(),
-  /** When the call began, in ISO 8601 format. */
   startedAt: z.string(),
-  /** The time from the start to the end of the call. */
   durationMs: z.number(),
-  /** The status name, such as "OK" or "NOT_FOUND". */
   code: z.string(),
-  /** The caller's address. */
   peer: z.string(),
-  /** The caller's account id, if the call was authenticated. */
   account: z.string().optional(),
-  /** The trace id from the caller's `traceparent` header. */
   traceId: z.string().optional(),
-  /** The id of the caller's span, from the same header. */
   parentId: z.string().optional(),
-});
+}) satisfies z.ZodType<DebugSpan>;
 
 const count = z.int().min(0).max(10_000).default(100);
 
 /** The resource usage and call counts of one process. */
-export type DebugStats = z.output<typeof stats>;
+export type DebugStats = {
+  /** Time since the process started. */
+  upSeconds: number;
+  /** Resident memory of the whole process. */
+  memoryBytes: number;
+  /** The part of the JavaScript heap that is in use. */
+  heapBytes: number;
+  /** CPU time that the process has used. */
+  cpuSeconds: number;
+  /** Number of threads, if the operating system reports it. */
+  threads?: number | undefined;
+  /** Time spent in garbage collection. */
+  gcSeconds: number;
+  /** Number of completed calls and messages. */
+  requests: number;
+  /** Number of calls and messages that failed. */
+  errors: number;
+  /** Number of calls and messages in flight. */
+  running: number;
+};
+
 /** The record of one finished call or handled message. */
-export type DebugSpan = z.output<typeof span>;
+export type DebugSpan = {
+  /** The endpoint, such as "greeter/hello", or the topic. */
+  name: string;
+  /** When the call began, in ISO 8601 format. */
+  startedAt: string;
+  /** The time from the start to the end of the call. */
+  durationMs: number;
+  /** The status name, such as "OK" or "NOT_FOUND". */
+  code: string;
+  /** The caller's address. */
+  peer: string;
+  /** The caller's account id, if the call was authenticated. */
+  account?: string | undefined;
+  /** The trace id from the caller's `traceparent` header. */
+  traceId?: string | undefined;
+  /** The id of the caller's span, from the same header. */
+  parentId?: string | undefined;
+};
 
 /**
  * The contract of the debug service, which exposes an instance's statistics, calls and log. Its
