@@ -127,7 +127,8 @@ export class LiveView implements AsyncDisposable {
 
   /**
    * Waits until the view reflects `revision`, for example to read back a write under one of its
-   * prefixes. Resolves to false if `timeoutMs` elapses or the view is closed first.
+   * prefixes. Resolves to false if `timeoutMs` elapses or the view is closed first. `timeoutMs`
+   * defaults to 5,000.
    */
   async reaches(revision: number, timeoutMs = 5_000): Promise<boolean> {
     const deadlineMs = this.#clock.now() + timeoutMs;

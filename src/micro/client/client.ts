@@ -19,7 +19,7 @@ export interface StreamOptions {
   readonly signal?: AbortSignal;
   /**
    * Total timeout, including retries. Inside a handler, it is capped by the deadline of the call
-   * being handled.
+   * being handled. Default: the client's `timeoutMs`, or no limit if replies are streamed.
    */
   readonly timeoutMs?: number;
   /** Request headers, which the handler finds in `call.headers`. */
@@ -50,7 +50,7 @@ export interface CallOptions<Result = unknown> extends StreamOptions {
   readonly attemptMs?: number;
   /**
    * Caches the reply for this many milliseconds. A call with the same request, headers and
-   * `address` gets the cached reply. Ignored if `filters` is set.
+   * `address` gets the cached reply. Ignored if `filters` is set. Default: no caching.
    */
   readonly cacheMs?: number;
   /** Supplies the result if the call fails. It is not called if the caller aborted `signal`. */

@@ -90,7 +90,10 @@ export class Events {
     return new EventStream(topic, consumeRules.read(options), this.#dependencies);
   }
 
-  /** Returns stored events, oldest first, without affecting any consumer. */
+  /**
+   * Returns stored events, oldest first, without affecting any consumer. By default, it returns the
+   * first 100.
+   */
   read(
     topic: string | Topic,
     from: StartAt = "beginning",
@@ -101,6 +104,7 @@ export class Events {
 
   /**
    * Returns a group's dead letters, oldest first. The `dead-letter-error` header holds the reason.
+   * `limit` defaults to 100.
    */
   async deadLetters(
     topic: string | Topic,

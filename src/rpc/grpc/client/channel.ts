@@ -297,7 +297,7 @@ export class Channel {
   /**
    * Closes the channel and rejects new calls. Calls that have reached a server get `graceMs` to
    * finish, and all others end with CANCELLED. Calling `close` again can shorten the grace period
-   * but not extend it.
+   * but not extend it. `graceMs` defaults to 0.
    */
   async close(graceMs = 0): Promise<void> {
     const limitMs = graceMsOf(graceMs);

@@ -293,7 +293,7 @@ export class GrpcServer {
   /**
    * Stops the server gracefully. It closes every listener and sends GOAWAY to the clients. Calls in
    * flight get `graceMs` to finish and are then cancelled. Calling it again can shorten the grace
-   * period but not extend it.
+   * period but not extend it. `graceMs` defaults to 10,000.
    */
   async shutdown(graceMs = 10_000): Promise<void> {
     const limitMs = graceMsOf(graceMs);
