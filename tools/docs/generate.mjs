@@ -26,6 +26,7 @@ const pages = [
   "portal-yaml",
   "worker-fields",
   "rest-routes",
+  "api",
 ];
 const notice = "<!-- Generated from the code by `npm run docs`. Do not edit. -->";
 
@@ -43,9 +44,6 @@ for (const name of pages) {
   if (subpages) updateDirectory(`docs/reference/${name}`, await subpages());
   for (const message of (await problems?.()) ?? []) reportProblem(message);
 }
-const { undocumentedExports } = await import("./undocumented-exports.mjs");
-for (const name of await undocumentedExports())
-  reportProblem(`${name} has no doc comment. Add one.`);
 
 function textOf(blocks) {
   return `${[notice, ...blocks].join("\n\n")}\n`;
