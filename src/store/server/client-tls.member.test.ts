@@ -10,6 +10,7 @@ import { join } from "node:path";
 import tls from "node:tls";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { disableTimeouts } from "../../../test/support/disable-timeouts.ts";
+import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { silentConnection } from "../../../test/support/silent-connection.ts";
 import { createLogger } from "../../base/log/logger.ts";
 import type { FlagName } from "../config/flags/flag-table.ts";
@@ -25,6 +26,9 @@ let client: TestPair;
 let other: TestPair;
 const servers: RunningServer[] = [];
 const lines: string[] = [];
+
+// A stall during a periodic check of the files would make a handshake skip its own check.
+ignoreStalls();
 
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), "portal-client-tls-"));
