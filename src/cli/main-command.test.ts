@@ -60,6 +60,15 @@ test("help follows its arguments to a subcommand, and runs nothing", async () =>
   expect(await outputOf("help", "worker", "delete", "web")).toBe(help);
 });
 
+test.each(["start", "stop", "restart", "rollback"])(
+  "%s with a name first suggests --app",
+  async (name) => {
+    const { io, err } = testIo();
+    expect(await runCommandLine([name, "shop"], io)).not.toBe(0);
+    expect(err()).toContain(`Hint: \`portal ${name} --app APP\``);
+  },
+);
+
 test("every command in a list of more than ten has a group", async () => {
   const lists = (await allHelp()).commands.map((parent) =>
     parent.createHelp().visibleCommands(parent),

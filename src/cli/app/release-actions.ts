@@ -117,7 +117,10 @@ export async function rollBack(
   words: string[],
   flags: AppFlags & WaitFlags,
 ): Promise<void> {
-  rejectArguments(words, "`portal worker rollback APP GENERATION` returns to a certain generation");
+  rejectArguments(
+    words,
+    "`portal rollback --app APP` acts on an app, and `portal worker rollback APP GENERATION` returns to a certain generation",
+  );
   const name = await appNameOf(run, flags);
   await withAuthor(run, async (author) => {
     const changed = await rollBackWorker(author, name);

@@ -22,7 +22,7 @@ export const start = settingStopped(false);
 
 /** Restarts the services that are running. Jobs do not run again. */
 export async function restart(run: CommandRun, words: string[], flags: Flags): Promise<void> {
-  rejectArguments(words, "`portal worker restart APP.NAME` restarts one process");
+  rejectArguments(words, hintFor("restart"));
   const app = await appNameOf(run, flags);
   await withAuthor(run, async (author) => {
     const changes: [Changed, string][] = [];
@@ -38,7 +38,8 @@ export async function restart(run: CommandRun, words: string[], flags: Flags): P
 
 function settingStopped(stopped: boolean) {
   return async (run: CommandRun, words: string[], flags: Flags): Promise<void> => {
-    rejectArguments(words, "`portal worker stop APP.NAME` and `start` act on one process");
+    const aboutPrograms = "`portal worker create NAME -- COMMAND` runs a new program";
+    rejectArguments(words, stopped ? hintFor("stop") : `${hintFor("start")}; ${aboutPrograms}`);
     const app = await appNameOf(run, flags).catch((error: unknown) => {
       if (stopped || !(error instanceof UsageError)) throw error;
       throw new UsageError(error.message, `${error.hint}; \`portal server\` starts the store`);
@@ -47,6 +48,10 @@ function settingStopped(stopped: boolean) {
     const names = records.map(({ spec }) => spec.name);
     await setStopped(run, names, { ...flags, wait: flags.wait ?? true }, stopped);
   };
+}
+
+function hintFor(action: string): string {
+  return `\`portal ${action} --app APP\` acts on an app, and \`portal worker ${action} APP.NAME\` on one process`;
 }
 
 /** Warns of the workers APP.NAME that were deployed separately, because the command skips them. */
