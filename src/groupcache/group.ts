@@ -13,7 +13,7 @@ export interface GroupOptions {
    * one call.
    */
   readonly load: Load;
-  /** Memory limit for the group in this process. Defaults to 64 MiB. */
+  /** Memory limit for the group in this process, of which an eighth is for copies. Defaults to 64 MiB. */
   readonly bytesMax?: number;
   /** The eviction policy. Defaults to "lru". */
   readonly eviction?: Eviction;

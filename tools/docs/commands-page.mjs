@@ -63,7 +63,7 @@ const otherVariables = [
 export function blocks() {
   return [
     "# Commands",
-    "This page lists the commands of `portal` by task. Each links to its arguments, options and examples, which `portal COMMAND --help` also\nprints. [Global options](#global-options), [environment variables](#environment-variables) and [etcd's tools](#etcd-etcdctl-and-etcdutl)\nfollow. The guide has the [exit codes](../store/command-line.md#exit-codes).",
+    "This page lists the commands of `portal` by task. Each links to its arguments, options and examples, which `portal COMMAND --help` also\nprints. [Global options](#global-options), [environment variables](#environment-variables) and [etcd's tools](#etcd-etcdctl-and-etcdutl)\nfollow. [Exit codes](exit-codes.md) have their own page.",
     ...groups.flatMap(({ topic, title, commands }) => [
       `## ${title}`,
       commandIndex(commands, `commands/${topic}.md`),

@@ -5,8 +5,8 @@ import { checkSchema } from "../../dist/src/scheduler/shared/model/supervision.j
 import { prose } from "./markdown.mjs";
 import { fieldsOf, fieldTable, inputSchema, missingDescriptions } from "./schema-fields.mjs";
 
-const introduction = `These are the fields of [a worker file](worker-file.md), of a process in [\`portal.yaml\`](portal-yaml.md), and of a worker in
-[the REST API](rest.md). In all three, a field that ends in \`Ms\` is a number of milliseconds, and a size is a number of bytes. A required
+const introduction = `These are the fields of [a worker file](worker-file.md) and of a worker in [the REST API](rest.md). A process in \`portal.yaml\`
+takes [most of them](portal-yaml.md#keys-of-a-process). In all three, a field that ends in \`Ms\` is a number of milliseconds, and a size is a number of bytes. A required
 field is needed only if its parent is present.`;
 
 /** The pages that explain the behaviour behind a field. */

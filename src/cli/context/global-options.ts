@@ -97,7 +97,11 @@ const globalFlags: readonly GlobalFlag[] = [
     default: "simple",
   },
   { flags: "--hex", help: "print keys and values as hexadecimal bytes" },
-  { flags: "--dial-timeout <duration>", help: "timeout for connecting", default: "2s" },
+  {
+    flags: "--dial-timeout <duration>",
+    help: "timeout for connecting; a refused connection fails without this wait",
+    default: "2s",
+  },
   { flags: "--command-timeout <duration>", help: "timeout for each request", default: "5s" },
   { flags: "--cacert <file>", help: "CA certificates for verifying the servers" },
   { flags: "--cert <file>", help: "TLS client certificate" },

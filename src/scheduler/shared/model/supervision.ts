@@ -107,7 +107,7 @@ export const restartSchema = z.strictObject({
     .enum(["always", "on-failure", "never"])
     .optional()
     .describe(
-      "Which exits cause a restart. `on-failure` leaves a process down that exits with 0. Default: `always`, or `on-failure` for a job.",
+      "Which exits cause a restart. `on-failure` leaves a process down that exits with 0. In portal.yaml, a schedule without `restart` gets `never`. Default: `always`, or `on-failure` for a job.",
     ),
   attempts: z
     .number()
@@ -115,7 +115,9 @@ export const restartSchema = z.strictObject({
     .min(0)
     .max(1_000_000)
     .default(10)
-    .describe("The number of restarts within `windowMs` after which the agent gives up."),
+    .describe(
+      "The number of restarts within `windowMs` after which the agent gives up. In portal.yaml, a site without `restart` gets 60.",
+    ),
   windowMs: milliseconds
     .default(600_000)
     .describe(
@@ -126,7 +128,9 @@ export const restartSchema = z.strictObject({
     .describe("The delay before the first restart. It doubles with each restart."),
   maxDelayMs: milliseconds
     .default(60_000)
-    .describe("The limit of that doubling. Jitter adds up to 25% to each delay."),
+    .describe(
+      "The limit of that doubling. Jitter adds up to 25% to each delay. In portal.yaml, a site without `restart` gets 5000.",
+    ),
 });
 
 export const stopSchema = z.strictObject({
