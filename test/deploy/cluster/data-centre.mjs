@@ -196,8 +196,9 @@ export class DataCentre {
 
 function addressLines(network, own) {
   const others = [...names.map(numberOf), outsideNumber].filter((number) => number !== own);
+  // A running service may create an entry as soon as the address exists.
   const neighbour = (number) =>
-    `neighbour add ${networks[network]}.${number} lladdr ${macOf(network, number)} dev ${network}`;
+    `neighbour replace ${networks[network]}.${number} lladdr ${macOf(network, number)} dev ${network}`;
   return [`address add ${networks[network]}.${own}/24 dev ${network}`, ...others.map(neighbour)];
 }
 
