@@ -9,12 +9,12 @@ import { isAsDocumented, tourSteps } from "../support/manual-page.ts";
 import { until } from "../support/until.mjs";
 import { Shell } from "./shell.mjs";
 
-export async function checkTour({ folder, environment }, { add, exec }) {
+export async function checkTour({ folder, environment }, { add }) {
   const [client, peer, dashboard, site] = await freePorts(4);
   const shell = new Shell(folder, { ...environment, PORTAL_ENDPOINTS: `127.0.0.1:${client}` });
   const read = (page) =>
     readFileSync(join(folder, "node_modules/portal-kv", page), "utf8")
-      .replace(/(npx |bin\/)portal /g, `${exec} portal `)
+      .replace(/(npx |bin\/)portal /g, "npx --no -- portal ")
       .replace(/portal server/g, `$& ${listenFlags(client, peer)}`)
       .replace(/portal transfer/g, `$& --listen 127.0.0.1:${dashboard}`)
       .replace(/\b2379\b/g, client)
