@@ -46,6 +46,8 @@ const placesOf = (app) =>
   JSON.parse(centre.machines.one.sh(`portal worker show ${app} -w json`))
     .instances.filter(({ ready }) => ready)
     .map(({ agent }) => agent);
+/** The next fault must not begin while a member is still catching up. */
+const untilRecovered = (name) => centre.machines[name].until("portal endpoint health --cluster");
 const withinLimits = async (path, action, slowestMs = limits.slowestMs) => {
   const report = await centre.withVisitors(`https://shop.example.com${path}`, all, action);
   console.log(JSON.stringify(report));
@@ -76,6 +78,7 @@ test("a server that is cut off and has no instance sends its visitors to the oth
   };
   // The requests that arrive before the ports close wait up to 10 s for an instance.
   await withinLimits("/", partition, 10_000);
+  await untilRecovered(cut);
 });
 
 test("a server that is cut off keeps serving a site of which it has an instance", async () => {
@@ -86,6 +89,7 @@ test("a server that is cut off keeps serving a site of which it has an instance"
     assert.equal(await visit(cut, "shop.example.com"), cut);
     centre.reconnect(cut);
   });
+  await untilRecovered(cut);
 });
 
 test("after a power cut, the others serve the site and replace its instance", async () => {
