@@ -16,6 +16,8 @@ export function condaPrograms(versions) {
   const prefix = join(root, "node_modules/.cache/portal/conda", name);
   // An environment contains its own path, so it cannot be built elsewhere and then renamed.
   const stamp = join(prefix, ".complete");
+  // The cache is read-only inside the Kubernetes node, so a complete environment takes no lock.
+  if (existsSync(stamp)) return join(prefix, "bin");
   withLock(`${prefix}.lock`, () => {
     if (existsSync(stamp)) return;
     install(prefix, specs);
