@@ -47,9 +47,12 @@ export function kindOf(path) {
  */
 export function isolationOf(path, text) {
   if (/\bvi\.(?:mock|doMock|resetModules)\(/.test(text)) return "source";
-  // A single AsyncLocalStorage permanently slows every promise in its process.
+  // A single AsyncLocalStorage permanently slows every promise in its process. Some warnings are
+  // emitted only once in a process, so an earlier file could use them up.
   const needsProcess =
-    /memoryUsage|getActiveResourcesInfo|getTimerCount|node:v8|node:async_hooks/.test(text);
+    /memoryUsage|getActiveResourcesInfo|getTimerCount|node:v8|node:async_hooks|emitWarning/.test(
+      text,
+    );
   return kindOf(path) === "process" || needsProcess || /^(?:sim\/planted|test\/kills)\//.test(path)
     ? "alone"
     : "shared";
