@@ -196,14 +196,17 @@ test("concurrent updates of a counter get their own results and pass their optio
   const counters = client.typed("", z.number().max(99));
   const options = { initialTtlMs: 60_000, sharesLease: true };
   const results = await Promise.allSettled(
-    Array.from({ length: 100 }, () => counters.update("k", (n = 0) => n + 1, options)),
+    Array.from({ length: 100 }, () => counters.update("hits", (n = 0) => n + 1, options)),
   );
   expect(
     results.map((one) => (one.status === "fulfilled" ? one.value.current : one.reason.reason)),
   ).toEqual([...Array.from({ length: 99 }, (_, at) => at + 1), "invalidValue"]);
   await counters.put("other", 1, { ttlMs: 60_000, sharesLease: true });
-  const [one, other] = [await client.get("k"), await client.get("other")];
-  expect([one?.lease === 0n, one?.lease]).toEqual([false, other?.lease]);
+  // Only a shared lease starts with a slack. The keys get different ones if a period ends between them.
+  for (const key of ["hits", "other"]) {
+    const lease = (await client.get(key))?.lease ?? 0n;
+    expect(await client.leases.timeToLive(lease)).toMatchObject({ grantedTtlMs: 63_000 });
+  }
 });
 
 test("an asynchronous schema can read another key of its own view", async () => {
