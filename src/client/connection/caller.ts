@@ -31,7 +31,8 @@ import type { Transport } from "./grpc-transport.ts";
 export interface RetryOptions {
   /**
    * Maximum number of attempts, including the first. A value of 1 disables retries. By default,
-   * only the call's time limit ends them.
+   * only the call's time limit ends them. If a member is damaged or out of service, the last attempt
+   * waits up to 6 s for another endpoint, but at most half of the remaining time.
    */
   readonly attempts: number;
   /** The backoff before the first retry, before jitter. Defaults to 25. */
@@ -288,11 +289,21 @@ export class Caller {
     const leftMs = deadlineMs - this.clock.now();
     const isLast = leftMs <= 2 * lastAttemptMs;
     const delayMs = isLast ? leftMs : Math.min(retries.nextDelayMs(), leftMs - lastAttemptMs);
-    const wait = anySignal([signal, this.closeSignal]);
+    await this.#sleep(delayMs, signal);
+    retries.count();
+    // A member that asks its clients to leave answers faster than another one can be connected. The
+    // last attempt therefore waits for the move, but keeps half of the remaining time for itself.
+    const departure = this.transport.failover?.departure;
+    if (departure && !retries.hasMore)
+      await this.#sleep((deadlineMs - this.clock.now()) / 2, signal, departure);
+    return !isLast && !signal?.aborted;
+  }
+
+  /** Resolves early if a signal aborts or the client is closed. */
+  async #sleep(delayMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
+    const wait = anySignal([...signals, this.closeSignal]);
     await delay(this.clock, delayMs, wait.signal);
     wait.dispose();
-    retries.count();
-    return !isLast && !signal?.aborted;
   }
 
   /**

@@ -76,6 +76,7 @@ export class Failover {
   #term = 0;
   #moved = new AbortController();
   #checking: AbortController | undefined;
+  #departure: AbortSignal | undefined;
   #checkedAtMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | undefined;
   #timerAtMs = Number.POSITIVE_INFINITY;
@@ -101,6 +102,11 @@ export class Failover {
   /** Aborts at the next move. */
   get nextMove(): AbortSignal {
     return this.#moved.signal;
+  }
+
+  /** Aborts when the latest search to replace a damaged or out-of-service member has ended. */
+  get departure(): AbortSignal | undefined {
+    return this.#departure;
   }
 
   /**
@@ -158,6 +164,7 @@ export class Failover {
     if (clock.now() - this.#checkedAtMs < minPatienceMs / 2) return;
     const checking = new AbortController();
     this.#checking = checking;
+    if (isUnfit) this.#departure = checking.signal;
     inRootContext(() => {
       const limit = clock.setTimer(maxCheckMs, () => checking.abort(), { unref: true });
       void this.#check(patienceMs, checking.signal, isUnfit).finally(() => {
