@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { FaultyLink } from "../../client/testing/faulty-link.ts";
 import { fullName, incrementName } from "../../operations/backup/backup-names.ts";
 import { BackupSeries } from "../../operations/backup/backup-series.ts";
 import { Catalog } from "../../operations/backup/catalog.ts";
@@ -79,6 +80,15 @@ test("the first backup follows the cluster's start at once, and waiting is no fa
   portal = await startMember({ "listen-client-urls": url, "advertise-client-urls": url });
   await expect.poll(command.out).toContain("Full backup");
   expect(await command.metric("failures_total")).toBe(0);
+});
+
+test("waiting for a port that does not serve yet is not logged as an error", async () => {
+  await using link = await FaultyLink.to(endpoint);
+  link.isRefusing = true;
+  endpoint = link.address;
+  await using command = keepBackingUp("--every=1h");
+  await expect.poll(command.err).toContain("Waiting for the cluster");
+  expect(command.err()).not.toMatch(/error/i);
 });
 
 test("without metrics, the command gives up on a cluster that does not start", async () => {

@@ -77,9 +77,10 @@ export class BackupSchedule {
     const isWaiting = this.#isStarting && isClusterUnavailable && currentFull === undefined;
     const isEarly = performance.now() - this.#startedMs < startupGraceMs;
     if (isWaiting && isEarly && !(error instanceof TlsMismatchError)) {
-      if (this.#waitingFor !== error.message)
-        this.#context.note(`Waiting for the cluster: ${error.message}`);
-      this.#waitingFor = error.message;
+      // Log collectors treat a line with gRPC's prefix as an error, but this wait is normal.
+      const reason = error.message.replaceAll("connection error: ", "");
+      if (this.#waitingFor !== reason) this.#context.note(`Waiting for the cluster: ${reason}`);
+      this.#waitingFor = reason;
       return startupRetryMs;
     }
     // Another failure of the first round is probably a usage error. If earlier backups exist and
