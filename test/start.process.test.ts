@@ -1,13 +1,13 @@
 // Tests `npm start`, which starts and stops a member, the dashboard and an agent together.
 
 import { spawn } from "node:child_process";
-import { mkdtempSync } from "node:fs";
+import { existsSync, mkdtempSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, expect, test, vi } from "vitest";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { patience } from "../src/base/testing/patience.ts";
 import type { WorkerView } from "../src/scheduler/commands/api/api.ts";
 import { removeFolder } from "./support/remove-folder.ts";
@@ -33,11 +33,12 @@ function isAlive(pid: number): boolean {
   }
 }
 
-test("npm start runs workers, serves the dashboard and stops everything on SIGINT", async () => {
+/** Starts the script on free ports, and waits for the dashboard. */
+async function start(name: string) {
   const [clients, peers, dashboard] = [await freePort(), await freePort(), await freePort()];
   const args = [
     "--data-dir",
-    join(folder, "data"),
+    join(folder, name),
     "--transfer-listen",
     `127.0.0.1:${dashboard}`,
     "--listen-client-urls",
@@ -60,7 +61,30 @@ test("npm start runs workers, serves the dashboard and stops everything on SIGIN
       () => false,
     );
   await vi.waitFor(async () => expect(await isServed(), text).toBe(true), patience);
-  expect(text).toContain(`dashboard  ${url}`);
+  return { started, ended, url, clients, output: () => text };
+}
+
+/** Starts a worker that runs `script`, and returns the PIDs of its instances. */
+async function runWorker(url: string, script: string, count: number) {
+  const run = { command: [process.execPath, "-e", `${script}; setInterval(() => {}, 1000)`] };
+  const created = await fetch(`${url}/manage/create`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ taskName: "demo", count, run }),
+  });
+  expect(created.status).toBe(201);
+  const getWorker = async () =>
+    (await (await fetch(`${url}/manage/workers/demo`)).json()) as WorkerView;
+  await vi.waitFor(
+    async () => expect(await getWorker()).toMatchObject({ status: "running" }),
+    patience,
+  );
+  return (await getWorker()).instances.map(({ pid }) => pid ?? 0);
+}
+
+test("npm start runs workers, serves the dashboard and stops everything on SIGINT", async () => {
+  const { started, ended, url, clients, output } = await start("data");
+  expect(output()).toContain(`dashboard  ${url}`);
 
   // Simulate cross-origin and DNS rebinding requests from a web page in a local browser.
   const write = async (headers: Record<string, string>) => {
@@ -73,24 +97,32 @@ test("npm start runs workers, serves the dashboard and stops everything on SIGIN
   expect(reply.resume().statusCode).toBe(421);
   expect(await write({})).toBe(200);
 
-  const run = { command: [process.execPath, "-e", "setInterval(() => {}, 1000)"] };
-  const created = await fetch(`${url}/manage/create`, {
-    method: "POST",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify({ taskName: "demo", count: 3, run }),
-  });
-  expect(created.status).toBe(201);
-  const getWorker = async () =>
-    (await (await fetch(`${url}/manage/workers/demo`)).json()) as WorkerView;
-  await vi.waitFor(
-    async () => expect(await getWorker()).toMatchObject({ status: "running" }),
-    patience,
-  );
-  const pids = (await getWorker()).instances.map(({ pid }) => pid ?? 0);
+  const pids = await runWorker(url, "", 3);
   expect(pids).toHaveLength(3);
 
   started.kill("SIGINT");
   expect(await ended).toBe(0);
   expect(pids.map(isAlive)).toEqual([false, false, false]);
-  expect(text).toContain("Portal has stopped; all data is on disk.");
+  expect(output()).toContain("Portal has stopped; all data is on disk.");
+  expect(output()).not.toContain("may still be running");
+});
+
+test("npm start warns of remaining workers if a second signal ends their shutdown", async () => {
+  const { started, ended, url, output } = await start("hurried");
+  const [ready, stopping] = [join(folder, "ready"), join(folder, "stopping")];
+  const touch = (path: string) => `fs.writeFileSync(${JSON.stringify(path)}, "")`;
+  const pids = await runWorker(
+    url,
+    `process.on("SIGTERM", () => ${touch(stopping)}); ${touch(ready)}`,
+    1,
+  );
+  onTestFinished(() => {
+    for (const pid of pids) if (pid > 0 && isAlive(pid)) process.kill(pid, "SIGKILL");
+  });
+  await expect.poll(() => existsSync(ready)).toBe(true);
+  started.kill("SIGINT");
+  await expect.poll(() => existsSync(stopping)).toBe(true);
+  started.kill("SIGINT");
+  await ended;
+  expect(output()).toContain("some workers may still be running");
 });

@@ -64,7 +64,11 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
     const startedMs = performance.now();
     scheduler = run([main, "transfer", ...args]);
     scheduler.on("error", (error) => say(`the scheduler could not be started: ${error.message}`));
-    scheduler.on("exit", () => {
+    scheduler.on("exit", (_status, signal) => {
+      if (isEnding && signal && hasAgent) {
+        say("the agent was interrupted, so some workers may still be running");
+        say("to stop them, run `npm start` again, and press Ctrl-C once after it has started");
+      }
       if (isEnding) return;
       // Its workers keep running, and the restarted agent adopts them.
       if (performance.now() - startedMs > minUptimeForRestartMs)
