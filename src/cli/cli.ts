@@ -3,6 +3,7 @@
 
 import { type Command, CommanderError } from "commander";
 import { OperationError } from "../base/operation-error.ts";
+import { nearest } from "../base/text/edit-distance.ts";
 import { escapeControls } from "../base/text/escape-controls.ts";
 import type { LogOutputs } from "../io/log/log-outputs.ts";
 import { normalizeArguments } from "./arguments.ts";
@@ -77,7 +78,7 @@ async function runIn(cli: Cli): Promise<number> {
     if (argv.length === 0) {
       program.outputHelp();
     } else if (argv[0] === "help") {
-      findCommand(program, argv.slice(1)).outputHelp();
+      printHelp(cli, program, argv.slice(1));
     } else {
       await program.parseAsync(normalizeArguments(argv, program), { from: "user" });
     }
@@ -87,10 +88,20 @@ async function runIn(cli: Cli): Promise<number> {
   }
 }
 
-/** Returns the deepest command that `words` name. Commander's own `help` reads only the first word. */
-function findCommand(parent: Command, [name = "", ...rest]: readonly string[]): Command {
+/** Explains the deepest command that the words name. Commander's `help` reads only the first word. */
+function printHelp(cli: Cli, parent: Command, [name = "", ...rest]: readonly string[]): void {
   const child = parent.commands.find((it) => it.name() === name || it.aliases().includes(name));
-  return child ? findCommand(child, rest) : parent;
+  if (child) {
+    printHelp(cli, child, rest);
+    return;
+  }
+  parent.outputHelp();
+  if (!/^\w/.test(name) || name === "help") return;
+  const intended = nearest(
+    name,
+    parent.commands.map((it) => it.name()),
+  );
+  if (intended) cli.note(`There is no command "${name}". Did you mean ${intended}?`);
 }
 
 /**

@@ -60,6 +60,15 @@ test("help follows its arguments to a subcommand, and runs nothing", async () =>
   expect(await outputOf("help", "worker", "delete", "web")).toBe(help);
 });
 
+test("help suggests the right spelling of an unknown command", async () => {
+  for (const words of [["deplyo"], ["worker", "deplyo"]]) {
+    const { io, out, err } = testIo();
+    expect(await runCommandLine(["help", ...words], io)).toBe(0);
+    expect(out()).toBe(await outputOf("help", ...words.slice(0, -1)));
+    expect(err()).toBe('There is no command "deplyo". Did you mean deploy?\n');
+  }
+});
+
 test.each(["start", "stop", "restart", "rollback"])(
   "%s with a name first suggests --app",
   async (name) => {
