@@ -10,8 +10,9 @@ export const textKeys = /^(environment|command|arguments|labels|artifact)$/;
  * the program as written.
  */
 export function preserveScalarText(document: Document): void {
-  const isOfTexts = (node: unknown) =>
+  const isOfTexts = (node: unknown, at: number, path: readonly unknown[]) =>
     isPair(node) &&
+    !(isMap(node.value) && isProcessMap(path[at - 2])) &&
     (textKeys.test(String(node.key)) || (String(node.key) === "run" && !isMap(node.value)));
   visit(document, {
     Scalar(_, node, above) {
@@ -25,4 +26,9 @@ export function preserveScalarText(document: Document): void {
       }
     },
   });
+}
+
+/** The keys of this map are names that the user has chosen, and not fields. */
+function isProcessMap(node: unknown): boolean {
+  return isPair(node) && String(node.key) === "processes";
 }
