@@ -1,9 +1,9 @@
 // Bugs that are planted in the client and the adapters to test the simulator itself. Each removes one
 // safeguard. The simulator must report the rule that it protects within the stated number of seeds.
 
-import { ExpiringKeys } from "../../src/adapters/expiring-keys.ts";
 import { type Access, CallOrder } from "../../src/client/connection/call-order.ts";
 import { Caller } from "../../src/client/connection/caller.ts";
+import { KeyspaceClient } from "../../src/client/keyspace-client.ts";
 import { KeyValue } from "../../src/client/kv/key-value.ts";
 import { UpdateChain } from "../../src/client/kv/update-chain.ts";
 import { TypedKeys } from "../../src/client/typed/typed-keys.ts";
@@ -38,13 +38,14 @@ export const plantedClientBugs: readonly PlantedClientBug[] = [
     name: "a loaded session is saved although it was destroyed",
     breaks: Rule.once,
     maxSeeds: 50,
+    // The compiled adapters are bundles with their own copy of each class, so the client is patched.
     plant: () =>
       replaceMethod(
-        ExpiringKeys,
+        KeyspaceClient,
         "update",
         (update) =>
-          function (this: ExpiringKeys, key, ttlMs, change, options) {
-            return update.call(this, key, ttlMs, (item) => change(item ?? options?.guess), options);
+          function (this: KeyspaceClient, key, change, options) {
+            return update.call(this, key, (kv) => change(kv ?? options?.guess?.[0]), options);
           },
       ),
   },
