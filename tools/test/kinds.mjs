@@ -43,10 +43,13 @@ export function kindOf(path) {
  * - "shared" reuses a process and its loaded modules.
  * - "alone" gets a new process, because the test starts programs, measures its process, plants
  *   bugs or replaces the functions of node:fs.
- * - "source" also has Vitest load every module, because the test mocks modules.
+ * - "source" also has Vitest load every module, because the test mocks modules or must avoid the
+ *   bundles.
  */
 export function isolationOf(path, text) {
   if (/\bvi\.(?:mock|doMock|resetModules)\(/.test(text)) return "source";
+  // A bundled adapter has its own error classes, and would not recognize the client's lost replies.
+  if (path === "sim/client/client-world.test.ts") return "source";
   // A single AsyncLocalStorage permanently slows every promise in its process. Some warnings are
   // emitted only once in a process, so an earlier file could use them up.
   const needsProcess =
