@@ -48,13 +48,15 @@ const sharedFlags = [
   "--max-semi-space-size=64",
 ];
 
-function compiledProjects(files: string[], isQuiet: boolean) {
+function compiledProjects(files: string[], mode: string) {
+  const isQuiet = mode === "quick";
   const having = (isolation: string) =>
     files.filter((path) => isolationOf(path, repository.read(path)) === isolation);
   return [
     suiteProject("node:shared", {
       include: having("shared"),
-      isolate: false,
+      // A long test can leave a heap of a gigabyte, which the next one would keep collecting.
+      isolate: mode === "long",
       // Some tests provoke warnings on purpose.
       execArgv: isQuiet ? [...sharedFlags, "--no-warnings"] : sharedFlags,
     }),
@@ -96,11 +98,10 @@ async function suiteProjects() {
 export default defineConfig(async ({ mode }) => {
   const command = parseCLI(["vitest", ...process.argv.slice(2)]);
   const selection = modes[mode];
-  const isQuiet = mode === "quick";
   if (selection) process.env.PORTAL_TEST_LENGTH = selection.length;
   const namesProjects = command.options.project !== undefined;
   const projects = [
-    ...(selection ? compiledProjects(selection.files, isQuiet) : sourceProjects()),
+    ...(selection ? compiledProjects(selection.files, mode) : sourceProjects()),
     ...(namesProjects ? await suiteProjects() : []),
   ];
   const files = namesProjects
@@ -118,7 +119,7 @@ export default defineConfig(async ({ mode }) => {
       // Tests spend about half of their time waiting, so use more workers than cores.
       maxWorkers: Math.min(10, availableParallelism() + 2),
       sequence: { sequencer: LongestFirst },
-      reporters: [isQuiet ? "dot" : "default", "./tools/test/totals-reporter.mjs"],
+      reporters: [mode === "quick" ? "dot" : "default", "./tools/test/totals-reporter.mjs"],
       teardownTimeout: patience.timeout,
       slowTestThreshold: 3_000,
     },

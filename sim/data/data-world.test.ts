@@ -33,20 +33,16 @@ it.skipIf(isShort).each(scenarios)("keeps the data in $name without faults", asy
   expect(counts.calls).toBeGreaterThan(10);
 });
 
-it.skipIf(isShort)(
-  "keeps the data with a fault before a system call",
-  async () => {
-    const cases = await listSweepCases();
-    for (const [at, one] of cases.entries()) {
-      if (strides.every((stride) => at % stride !== 0)) continue;
-      const { violation, counts } = await runSweepCase(one);
-      const replay = `npm run sim -- --sweep --seed ${at + 1}\n${describeCase(one)}`;
-      expect(violation, replay).toBeUndefined();
-      expect(counts.faults, replay).toBe(1);
-    }
-  },
-  600_000,
-);
+it.skipIf(isShort)("keeps the data with a fault before a system call", async () => {
+  const cases = await listSweepCases();
+  for (const [at, one] of cases.entries()) {
+    if (strides.every((stride) => at % stride !== 0)) continue;
+    const { violation, counts } = await runSweepCase(one);
+    const replay = `npm run sim -- --sweep --seed ${at + 1}\n${describeCase(one)}`;
+    expect(violation, replay).toBeUndefined();
+    expect(counts.faults, replay).toBe(1);
+  }
+});
 
 it("keeps the data in random scenarios with several faults", async () => {
   const total: Record<string, number> = {};

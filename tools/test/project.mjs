@@ -42,7 +42,8 @@ export function sourceProject(name, options) {
       // Keeps the transformed files between runs.
       experimental: { fsModuleCache: true },
       // The timeouts only catch hangs. A busy machine can be forty times slower than an idle one.
-      testTimeout: 600_000,
+      // At the long length, a single test can need five minutes of CPU time.
+      testTimeout: process.env.PORTAL_TEST_LENGTH === "long" ? 3_600_000 : 600_000,
       hookTimeout: 300_000,
       expect: { poll: { timeout: patienceMs, interval: 10 } },
       chaiConfig: { truncateThreshold: 400 },
