@@ -256,7 +256,10 @@ export class RepairLoop {
     if (this.#status.damages.some(({ kind }) => kind === "database")) this.#findAgain(replica);
     const next = new Promise<State>((resolve, reject) => {
       const onClosed = () => resolve(state);
-      this.#closed.signal.addEventListener("abort", onClosed, { signal: stopped.signal });
+      const closed = this.#closed.signal;
+      // With the `signal` option, a global registry in Node 20 would retain the whole member.
+      closed.addEventListener("abort", onClosed);
+      stopped.signal.addEventListener("abort", () => closed.removeEventListener("abort", onClosed));
       replica.onRemoved = () => this.#handler.onRemoved();
       replica.onFatal = (error) => {
         stopped.abort();
