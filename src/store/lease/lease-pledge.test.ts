@@ -1,10 +1,12 @@
 // Tests the pledges across leaders and databases of etcd and earlier releases, which the simulator
 // does not run.
+
 import { expect, test } from "vitest";
 import { runSteps } from "../../base/async/steps.ts";
 import { TxnRequest } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
+import { encodeLeaseId, withoutDeadline } from "./lease.ts";
 import { encodeLimitedPledge, pledgeInTxn } from "./lease-pledge.ts";
 import { Lessor } from "./lessor.ts";
 
@@ -43,6 +45,16 @@ class Member {
   async restart(): Promise<void> {
     await this.#store.flush(this.term);
     this.lessor = this.#open();
+  }
+
+  /** Replaces the rows of the leases with those that etcd or a backup would have. */
+  async loseDeadlines(): Promise<void> {
+    await this.#store.flush(this.term);
+    for (const key of [1n, 2n].map(encodeLeaseId)) {
+      const row = this.#store.backend.get("lease", key) as Buffer;
+      this.#store.stage("lease", key, withoutDeadline(row));
+    }
+    await this.restart();
   }
 
   #open(): Lessor {
@@ -96,6 +108,15 @@ test("a second copy of a pledge spends no reserve", () => {
   member.lessor.checkpoint(1n, 0, 5000);
   runSteps(member.lessor.pledgeLimited(spending, 6000));
   expect(member.lessor.mayRenewFromMemory(1n)).toBe(true);
+});
+
+test("a pledge leaves an unknown deadline unknown, until the next term restarts the TTL", async () => {
+  const member = new Member();
+  member.follow(4000);
+  await member.loseDeadlines();
+  runSteps(member.lessor.pledgeLimited(spending, 5000));
+  await member.restart();
+  expect(member.lead(9000)).toEqual([10, 100]);
 });
 
 test("the full pledge of an earlier release does not close an open term", () => {

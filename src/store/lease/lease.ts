@@ -100,6 +100,8 @@ export function encodeLease(lease: Lease, timeline: LeaseTimeline): Buffer {
     row[at++] = reserveField << 3;
     row[at++] = 2 * lease.reserves + Number(lease.isReserveKnown);
   }
+  // A row from etcd or from a backup has no deadline until the next term or renewal gives it one.
+  if (lease.deadlineMs === Number.POSITIVE_INFINITY) return row.subarray(0, at);
   const flags = (lease.isRenewed ? renewedFlag : 0) + (lease.hasUsedGrace ? usedGraceFlag : 0);
   row[at] = deadlineField << 3;
   return row.subarray(0, writeVarint(row, at + 1, timeline.toStored(lease.deadlineMs) * 4 + flags));
