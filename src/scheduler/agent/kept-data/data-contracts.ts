@@ -209,6 +209,12 @@ export class DataContracts {
     if (problem) return { ...record, problem, directory: inventory.folder && record.directory };
     const earlier = isThorough ? undefined : record;
     const contract = await describeContract(this.#disk, dataFolder, worker, inventory, earlier);
+    // A volume may have been unmounted since the inspection. The contract then describes the bare
+    // mount point, so the old one stays, and the next check reports the data as missing.
+    if (!isDeepStrictEqual([contract.volumes, contract.filled], [record.volumes, record.filled])) {
+      const again = await inspectKeptData(this.#disk, dataFolder, worker, record, keep);
+      if (describeMissingPaths(worker, agent, again)) return record;
+    }
     // An empty path that no setting names is left over from a failed deploy, and promises nothing.
     const isPromised = (path: string) =>
       (keep ?? record.paths ?? [path]).includes(path) ||

@@ -201,6 +201,26 @@ describe("data is missing", () => {
     expect(files.list("/agent/kept")).toEqual(["shop"]);
   });
 
+  test("if its volume is unmounted at any point of a report, as right after a stop", async () => {
+    await fill();
+    const [volume, uploads] = [files.makeVolume(), `${folder}/uploads`];
+    const mountOf = disk.mountOf.bind(disk);
+    let callsLeft = 0;
+    vi.spyOn(disk, "mountOf").mockImplementation((path) => {
+      if (--callsLeft === 0) files.unmount(volume);
+      return mountOf(path);
+    });
+    for (let call = 1; ; call++) {
+      files.mount(uploads, volume);
+      write(`${uploads}/photo`, "");
+      await kept.contracts.reportAll();
+      callsLeft = call;
+      await kept.contracts.report("shop", keep, true);
+      if (callsLeft > 0) return expect(call).toBeGreaterThan(2);
+      await expect(check(), `call ${call}`).rejects.toThrow(`no volume is at ${uploads}`);
+    }
+  });
+
   test("according to the last known record while the store is unreachable", async () => {
     await fill();
     vi.spyOn(store, "readKeys").mockRejectedValue(new Error("no leader"));
