@@ -12,7 +12,7 @@ export const textKeys = /^(environment|command|arguments|labels|artifact)$/;
 export function preserveScalarText(document: Document): void {
   const isOfTexts = (node: unknown, at: number, path: readonly unknown[]) =>
     isPair(node) &&
-    !(isMap(node.value) && isProcessMap(path[at - 2])) &&
+    !(isMap(node.value) && isProcessName(path, at)) &&
     (textKeys.test(String(node.key)) || (String(node.key) === "run" && !isMap(node.value)));
   visit(document, {
     Scalar(_, node, above) {
@@ -28,7 +28,8 @@ export function preserveScalarText(document: Document): void {
   });
 }
 
-/** The keys of this map are names that the user has chosen, and not fields. */
-function isProcessMap(node: unknown): boolean {
-  return isPair(node) && String(node.key) === "processes";
+/** Reports whether the pair `path[at]` is an entry of the field `processes`, and so not a field. */
+function isProcessName(path: readonly unknown[], at: number): boolean {
+  const parent = path[at - 2];
+  return isPair(parent) && String(parent.key) === "processes" && !isProcessName(path, at - 2);
 }
