@@ -97,10 +97,9 @@ function printHelp(cli: Cli, parent: Command, [name = "", ...rest]: readonly str
   }
   parent.outputHelp();
   if (!/^\w/.test(name) || name === "help") return;
-  const intended = nearest(
-    name,
-    parent.commands.map((it) => it.name()),
-  );
+  const names = parent.commands.map((it) => it.name());
+  const known = parent.parent ? undefined : commandSuggestions.get(name);
+  const intended = known ?? nearest(name, names);
   if (intended) cli.note(`There is no command "${name}". Did you mean ${intended}?`);
 }
 

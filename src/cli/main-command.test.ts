@@ -69,6 +69,12 @@ test("help suggests the right spelling of an unknown command", async () => {
   }
 });
 
+test("help suggests put for set, although get is spelled more like it", async () => {
+  const { io, err } = testIo();
+  await runCommandLine(["help", "set"], io);
+  expect(err()).toContain("Did you mean put?");
+});
+
 test.each(["start", "stop", "restart", "rollback"])(
   "%s with a name first suggests --app",
   async (name) => {
