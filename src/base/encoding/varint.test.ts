@@ -131,3 +131,7 @@ test("arbitrary bytes yield either in-bounds fields or a StatusError", () => {
     { seed: 4, numRuns: 1000 },
   );
 });
+
+test("writeVarint refuses Infinity instead of looping forever", () => {
+  expect(() => writeVarint(Buffer.alloc(10), 0, Number.POSITIVE_INFINITY)).toThrow(RangeError);
+});

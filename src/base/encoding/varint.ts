@@ -49,7 +49,7 @@ export function writeVarint(target: Uint8Array, at: number, value: number): numb
   if (value < 0) return writeVarintBig(target, at, BigInt(value));
   let rest = value;
   while (rest >= 0x8000_0000) {
-    // This loop would never end, and a process that spins is not restarted.
+    // Dividing Infinity never makes it smaller, so the loop would not end.
     if (rest === Number.POSITIVE_INFINITY)
       throw new RangeError("Cannot encode Infinity as a varint");
     target[at++] = (rest & 0x7f) | 0x80;
