@@ -32,6 +32,16 @@ it.each([
   expect(createLedger().judge(voters)).toBe(outlook);
 });
 
+it("allows waiting if a majority has lost different entries at the same index", () => {
+  const ledger = createLedger();
+  const voters = [disk([4, 5, 6]), disk([4, 5, 6]), disk([])];
+  ledger.noteHoldings(1n, disk([7]));
+  expect(ledger.judge(voters)).toBe("heals");
+  ledger.noteHoldings(2n, disk([7], {}, 3));
+  expect(ledger.judge(voters)).toBe("mayWait");
+  expect(ledger.judge([disk([4, 5, 6, 7]), ...voters.slice(1)])).toBe("heals");
+});
+
 it("excuses a loss only after a warning, and never an assertion", () => {
   const ledger = createLedger();
   const excused = () =>

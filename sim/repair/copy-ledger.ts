@@ -88,7 +88,21 @@ export class CopyLedger {
     }
     if (voters.every(({ commit }) => commit < missing)) return "mayLose";
     const hasDatabase = voters.some(({ databaseIndex }) => databaseIndex !== undefined);
-    return missing === 0 && hasDatabase ? "heals" : "mayWait";
+    return missing === 0 && hasDatabase && !this.#hasMajorityGap(voters) ? "heals" : "mayWait";
+  }
+
+  /**
+   * Returns true if a majority has held an entry at the first index of which no copy remains. The
+   * members then wait even if those entries differed, because their terms were lost with them.
+   */
+  #hasMajorityGap(voters: readonly Holdings[]): boolean {
+    let gap = 1 + Math.max(0, ...voters.map(({ databaseIndex }) => databaseIndex ?? 0));
+    while (voters.some(({ entries }) => entries.has(gap))) gap++;
+    const holders = new Set<bigint>();
+    for (const [term, reached] of this.#reached)
+      for (const [id, index] of reached)
+        if (term >= this.#committedTerm && index >= gap) holders.add(id);
+    return holders.size > voters.length / 2;
   }
 
   lowerTo(outlook: Outlook): void {
