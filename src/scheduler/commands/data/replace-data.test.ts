@@ -1,7 +1,7 @@
 // Fails and kills a restore at each of its steps. The uploads are on a mounted volume.
 
 import { dirname, join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { InterruptedError, OperationError } from "../../../base/operation-error.ts";
 import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
@@ -21,6 +21,8 @@ const used = ["/agent/kept/shop/db+/db", "/agent/kept/shop/uploads/a", "/agent/r
 const oldData = ["old", "old", "replaced"];
 const newData = ["new", "new", undefined];
 
+const uploads = "/agent/kept/shop/uploads";
+
 function startSite() {
   const world = new PlanWorld();
   const files = new MemoryFileSystem(() => world.wallMs);
@@ -28,8 +30,9 @@ function startSite() {
     files.makeDirectories(dirname(path), 0o700);
     files.write(files.create(path, "file", 0o600), text);
   };
-  files.makeDirectories("/agent/kept/shop/uploads", 0o700);
-  files.mount("/agent/kept/shop/uploads", files.makeVolume());
+  const volume = files.makeVolume();
+  files.makeDirectories(uploads, 0o700);
+  files.mount(uploads, volume);
   for (const [at, path] of used.entries()) write(path, oldData[at] ?? "");
   const paths = ["db", "uploads"];
   const ledger = { paths, releases: { "releases/shop/1": paths }, replacing: [] };
@@ -109,7 +112,18 @@ function startSite() {
     };
     return { ...world.author, store: lossy as Store };
   };
-  return { world, files, messages, read, restore, runAgent, state, failingDisk, losingStore };
+  return {
+    world,
+    files,
+    volume,
+    messages,
+    read,
+    restore,
+    runAgent,
+    state,
+    failingDisk,
+    losingStore,
+  };
 }
 
 const asBefore = { data: oldData, isStopped: false, isPlacing: false, isRecorded: false };
@@ -176,6 +190,32 @@ describe.skipIf(process.platform === "win32")("replacing kept data", () => {
       if (hasDied) outcomes.add(found.isRecorded);
     }
     expect(outcomes.size).toBe(2);
+  });
+
+  test.each([
+    ["succeeds", async () => {}],
+    ["is undone", () => Promise.reject(new Error("the restore has failed"))],
+  ])("survives an unmount at any point of a restore that %s", async (_, beforeCommit) => {
+    for (let call = 1; ; call++) {
+      const { world, files, volume, restore, runAgent, state } = startSite();
+      let callsLeft = 0;
+      const wait = () => void (--callsLeft === 0 && files.unmount(volume));
+      const disk = memoryTreeDisk(files, { wait, beforeChange() {} });
+      // The countdown starts with the first check, which follows the staging.
+      const check = vi.fn().mockImplementationOnce(() => {
+        callsLeft = call;
+      });
+      await restore({ disk, check, beforeCommit }).catch((error) =>
+        expect(error.hint).toContain("the agent starts it"),
+      );
+      if (callsLeft > 0) return expect(call).toBeGreaterThan(50);
+      files.mount(uploads, volume);
+      await runAgent();
+      const found = await state();
+      expect(found, `call ${call}`).toEqual(found.isRecorded ? restored : asBefore);
+      if (found.isRecorded)
+        expect(world.json(keys.data("shop")), `call ${call}`).toMatchObject({ volumes: [uploads] });
+    }
   });
 
   test.each([

@@ -17,6 +17,7 @@ import { entryName, pathOfEntry } from "../../shared/kept-data/kept-layout.ts";
 import {
   listStaged,
   placeRestoredData,
+  requireMounted,
   type Staging,
   undoPlacement,
 } from "../../shared/kept-data/place-restored-data.ts";
@@ -149,7 +150,10 @@ export async function placeOverKeptData(
   const formerPaths = [...restored, ...before.paths.map(({ path }) => path)];
   const unpinned = { agent: "", identity: "", formerPaths };
   const after = await inspectKeptData(disk, dataFolder, worker, unpinned);
-  return { rescued, contract: await describeContract(disk, dataFolder, worker, after) };
+  const contract = await describeContract(disk, dataFolder, worker, after);
+  // The record must not describe a bare mount point, because the worker would start on it.
+  await requireMounted(disk, staging.areas);
+  return { rescued, contract };
 }
 
 /** Returns the worker's data record if it names this machine. */

@@ -14,6 +14,9 @@
 // before the name changes, so `undoPlacement` can run the phases backwards from any point, and can
 // itself be interrupted. It only renames, and so needs no free space.
 //
+// An unmounted volume looks like an empty directory, so its moves would succeed without any effect.
+// Each phase therefore ends with `requireMounted`, before the journal records it as complete.
+//
 // The agent starts no process on the data while the journal exists. The caller must ensure that none
 // is running from before, and that calls for the same worker do not overlap.
 
@@ -131,6 +134,7 @@ export async function placeRestoredData(
     await add({ live: dirname(path), names: files }, `in-release,${at + 1}`, release);
   }
 
+  await requireMounted(disk, staging.areas);
   const { clearing, filling } = journalPaths(dataFolder, worker);
   await makeDurableFolder(disk, dirname(clearing), dataFolder);
   const rescued = [...rescues.values()];
@@ -138,10 +142,20 @@ export async function placeRestoredData(
   await writeTextFile(disk, clearing, journal, { durable: true });
   for (const it of exchanges)
     if (it.aside) await move(disk, await listLive(disk, it), it.live, it.aside);
+  await requireMounted(disk, exchanges);
   await renameJournal(disk, clearing, filling);
   for (const it of exchanges)
     if (it.staged) await move(disk, await listContents(disk, it.staged), it.staged, it.live);
+  await requireMounted(disk, exchanges);
   return { names, rescued };
+}
+
+/** Rejects if a staging directory is gone. Each stays on its volume until the placement has ended. */
+export async function requireMounted(
+  disk: TreeDisk,
+  areas: readonly Pick<Exchange, "staged">[],
+): Promise<void> {
+  for (const { staged } of areas) if (staged) await requireReal(disk, staged);
 }
 
 /** Returns the sorted names of the staged entries. */
@@ -169,12 +183,13 @@ export async function undoPlacement(disk: TreeDisk, dataFolder: string, worker: 
   const { clearing, filling } = journalPaths(dataFolder, worker);
   const journal = await readJournal(disk, dataFolder, worker);
   const exchanges = journal?.exchanges ?? [];
-  for (const { staged } of exchanges) if (staged) await requireReal(disk, staged);
+  await requireMounted(disk, exchanges);
   // A process that was killed may have renamed the journal without syncing it.
   if (journal) await syncFolderIfPossible(disk, dirname(clearing));
   if (await disk.exists(filling)) {
     for (const it of exchanges)
       if (it.staged) await move(disk, await listLive(disk, it), it.live, it.staged);
+    await requireMounted(disk, exchanges);
     await renameJournal(disk, filling, clearing);
   }
   for (const { live, aside, names } of exchanges) {
@@ -182,6 +197,7 @@ export async function undoPlacement(disk: TreeDisk, dataFolder: string, worker: 
     if (!aside || (await disk.realPath(live)) !== live) continue;
     await move(disk, await listLive(disk, { live: aside, names }), aside, live);
   }
+  await requireMounted(disk, exchanges);
   await removeJournal(disk, clearing);
   await removeStaging(disk, dataFolder, worker);
   // A worker's rescue directories are limited in number, so empty ones would displace others.
