@@ -220,7 +220,13 @@ export class KeptDirectories {
 
   #createLinker(worker: string, inventory: KeptInventory, { trash, pause }: ChangeOptions) {
     const options = { dataFolder: this.#options.dataFolder, worker, inventory, trash };
-    return new KeptLinker(options, { disk: this.#disk, notices: this.#notices, pause });
+    const requireMounted = async () => {
+      const { unmounted } = await this.contracts.inspect(worker);
+      const point = unmounted.find((it) => !inventory.unmounted.includes(it));
+      if (point) throw new Error(`the volume at ${point} has been unmounted. Mount it again`);
+    };
+    const [disk, notices] = [this.#disk, this.#notices];
+    return new KeptLinker(options, { disk, notices, pause, requireMounted });
   }
 }
 

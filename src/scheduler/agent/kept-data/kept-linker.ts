@@ -70,6 +70,8 @@ export interface KeptLinkerDependencies {
   readonly notices: KeptNotices;
   /** Stops all processes that share the data, until the caller has finished with the linker. */
   readonly pause: () => Promise<void>;
+  /** Rejects if a volume has been unmounted since the inventory was taken. */
+  readonly requireMounted: () => Promise<void>;
 }
 
 type Entry = Pick<KeptPath, "path" | "name" | "isFile" | "directory">;
@@ -318,6 +320,8 @@ export class KeptLinker {
         else
           for (const it of [...journalSuffixes, ""]) await cloneEntry(disk, entry + it, file + it);
         await syncFolderIfPossible(disk, directory);
+        // The original must stay if the copy is on a bare mount point, where the volume would hide it.
+        await this.#dependencies.requireMounted();
       } catch (error) {
         for (const it of await listContents(disk, directory))
           await disk.removeTree(join(directory, it));

@@ -26,10 +26,14 @@ let disk: TreeDisk;
 let store: Store;
 let kept: KeptDirectories;
 let events: string[];
+let beforeSystemCall: () => void;
 
-beforeEach(async () => {
+beforeEach(reset);
+
+async function reset(): Promise<void> {
   files = new MemoryFileSystem(() => 1_000);
-  disk = memoryTreeDisk(files);
+  beforeSystemCall = () => {};
+  disk = memoryTreeDisk(files, { wait: () => void beforeSystemCall(), beforeChange() {} });
   store = new MemoryStore(systemClock).client();
   events = [];
   const write = async (all: readonly { message: string }[]) =>
@@ -40,7 +44,7 @@ beforeEach(async () => {
   );
   for (const path of [one, two, "/mnt"]) files.makeDirectories(path, 0o700);
   await setRecord({});
-});
+}
 
 function write(path: string, text: string): void {
   const real = files.find(path, false)?.kind === "link" ? files.get(path, false).text : path;
@@ -103,7 +107,9 @@ describe.each(layouts)("with a %s at %s", (kind, level) => {
   const point = kind === "mount" ? level : "/mnt";
   let volume: Inode;
 
-  beforeEach(async () => {
+  beforeEach(fillVolume);
+
+  async function fillVolume(): Promise<void> {
     volume = files.makeVolume();
     files.makeDirectories(kind === "mount" ? level : dirname(level), 0o700);
     files.mount(point, volume);
@@ -111,7 +117,7 @@ describe.each(layouts)("with a %s at %s", (kind, level) => {
     if (kind === "link") files.makeDirectories("/mnt/data", 0o700);
     if (kind !== "mount") disk.replaceWithLink(level, kind === "link" ? "/mnt/data" : "/mnt");
     await fill();
-  });
+  }
 
   test("written files move onto the volume, and so do their replacements", async () => {
     expect(read(`${folder}/uploads/2026/a`)).toBe("invoice");
@@ -130,6 +136,27 @@ describe.each(layouts)("with a %s at %s", (kind, level) => {
     await pruneRescued(disk, "/agent", Date.now() + 15 * 86_400_000);
     expect(texts("/").filter((it) => before.includes(it))).toEqual([]);
   });
+
+  // In the other layouts, the entries disappear with the volume, so nothing can be written to them.
+  if (kind !== "link" && dirname(level) === folder)
+    test("replacements survive an unmount at any point of their takeover", async () => {
+      for (let call = 1; ; call++) {
+        await reset();
+        await fillVolume();
+        await replace(one, "db.sqlite3", database("new"));
+        await replace(one, "uploads/b", "new");
+        let callsLeft = call;
+        beforeSystemCall = () => --callsLeft === 0 && files.unmount(volume);
+        await takeOver().catch(() => expect(callsLeft).toBeLessThan(1));
+        if (callsLeft > 0) return expect(call).toBeGreaterThan(50);
+        files.mount(point, volume);
+        await takeOver();
+        const found = ["db.sqlite3", "uploads/b", "uploads/2026/a"].map((it) =>
+          read(`${one}/${it}`),
+        );
+        expect(found, `call ${call}`).toEqual([database("new"), "new", undefined]);
+      }
+    });
 
   test("nothing starts or changes while the volume is away", async () => {
     files.unmount(volume);
