@@ -19,7 +19,7 @@ import {
   type KeptInventory,
 } from "../../shared/kept-data/kept-inventory.ts";
 import { keptFolder } from "../../shared/kept-data/kept-layout.ts";
-import { writeLedger } from "../../shared/kept-data/link-ledger.ts";
+import { readLedger, writeLedger } from "../../shared/kept-data/link-ledger.ts";
 import { hasPlacement } from "../../shared/kept-data/place-restored-data.ts";
 import { isWithin } from "../../shared/kept-data/written-files.ts";
 import {
@@ -216,7 +216,10 @@ export class DataContracts {
       if (describeMissingPaths(worker, agent, again)) return record;
     }
     // An empty path that no setting names is left over from a failed deploy, and promises nothing.
+    // It stays kept through the ledger, which lacks a restored path until the first link.
+    const ledger = await readLedger(this.#disk, dataFolder, worker);
     const isPromised = (path: string) =>
+      !ledger?.paths.includes(path) ||
       (keep ?? record.paths ?? [path]).includes(path) ||
       contract.filled?.some((it) => it.path === path) ||
       inventory.paths.some((it) => it.path === path && it.replacement);

@@ -299,6 +299,15 @@ describe("nothing is missing", () => {
   });
 });
 
+test("an empty restored path stays kept although its setting is removed before the first link", async () => {
+  files.makeDirectories(`${folder}/uploads`, 0o700);
+  await setRecord({ paths: ["uploads"], filled: [] });
+  await kept.contracts.report("shop", []);
+  await link(one, []);
+  expect(await disk.isLinkTo(`${one}/uploads`, `${folder}/uploads`)).toBe(true);
+  expect([await kept.list("shop"), (await record())?.paths]).toEqual([["uploads"], []]);
+});
+
 describe("a path from a failed deploy", () => {
   const more = [...keep, "public/storage/avatars"];
 
