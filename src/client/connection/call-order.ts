@@ -265,6 +265,7 @@ export class CallOrder {
     for (const lane of turn.written) {
       if (lane.reads.size > 0) lane.reads.clear();
       lane.lastWrite = turn;
+      if (turn.access.kind === "write") lane.lastPlainWrite = turn;
     }
   }
 
@@ -290,9 +291,11 @@ export class CallOrder {
       if (kind !== "read" || !mayBeOwn) found.add(lastWrite);
     }
     const guarded = heldSince === undefined ? [] : this.#lanes.all();
-    for (const { delays, lastWrite, writtenAt } of guarded) {
+    for (const { delays, lastWrite, lastPlainWrite, writtenAt } of guarded) {
       const mayBeOwn = delays.function > 0 && lastWrite?.access.kind === "update";
       if (writtenAt > Number(heldSince) && !mayBeOwn) found.add(lastWrite);
+      // A release may pass the last updates, but not a plain write that waits among them.
+      else if (Number(lastPlainWrite?.position) > Number(heldSince)) found.add(lastPlainWrite);
     }
     return [...found].filter((turn) => turn !== undefined);
   }

@@ -44,6 +44,7 @@ export class Lanes<Turn> {
   leave(lane: Lane<Turn>, turn: Turn): void {
     lane.reads.delete(turn);
     if (lane.lastWrite === turn) lane.lastWrite = undefined;
+    if (lane.lastPlainWrite === turn) lane.lastPlainWrite = undefined;
     if (--lane.turns > 0) return;
     if (this.#keys.get(lane.start) !== lane)
       this.#ranges.delete(JSON.stringify([lane.start, lane.end]));
@@ -57,6 +58,8 @@ export class Lane<Turn> {
   /** Undefined if a range has no upper bound. */
   readonly end: string | undefined;
   lastWrite: Turn | undefined;
+  /** The last write that is not an update. */
+  lastPlainWrite: Turn | undefined;
   /** The position of the latest call that writes. */
   writtenAt = 0;
   /** The reads that were called after the last write. */

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { Portal } from "../../portal.ts";
 import { Client, op, prefix } from "../index.ts";
@@ -87,6 +88,24 @@ test("an update's function can release a lock without losing its place", async (
   await update;
   expect((await append).current?.text).toBe("first!");
 });
+
+test.each(["outside", "inside"])(
+  "an unlock from %s a slow function follows a guarded write between two updates",
+  async (caller) => {
+    const client = connect();
+    const lock = await client.lock("l");
+    const running = withResolvers();
+    const unlock = running.promise.then(() => lock.unlock());
+    const slow = client.update("between", async () => {
+      running.resolve();
+      await (caller === "inside" ? unlock : sleep(800));
+      return "1";
+    });
+    const guarded = client.txn().when(lock.isOurs).do(op.put("between", "2")).commit();
+    await Promise.all([slow, client.update("between", () => "3"), unlock]);
+    expect((await guarded).succeeded).toBe(true);
+  },
+);
 
 test("a slow function holds up only its key, and the other writes keep their order", async () => {
   const client = connect();
