@@ -144,6 +144,23 @@ test.runIf(isModelled).each<[string, boolean, (disk: TreeDisk, file: string) => 
   }
 });
 
+test.runIf(isModelled)(
+  "a transfer takes the files of the named users, and of no others",
+  async () => {
+    for (const disk of [systemTreeDisk, memoryTreeDisk(new MemoryFileSystem(() => 0))]) {
+      const root = temporaryRoot();
+      const folderOf = (uid: number) => join(root, String(uid));
+      for (const uid of [8, 9]) {
+        await disk.makeFolder(folderOf(uid));
+        await disk.transferTree(folderOf(uid), { uid, gid: uid });
+      }
+      await disk.transferTree(root, { uid: 0, gid: 0 }, [8]);
+      const found = await Promise.all([8, 9].map((uid) => disk.statEntry(folderOf(uid))));
+      expect(found.map((it) => it?.uid)).toEqual([0, 9]);
+    }
+  },
+);
+
 async function moveAndBack(disk: TreeDisk, path: string): Promise<void> {
   await disk.rename(path, `${path}-moved`);
   await disk.rename(`${path}-moved`, path);

@@ -73,13 +73,18 @@ export function walkTree(
 
 /**
  * Gives the entries of the tree's present owner to `owner`, if this process is root. The top changes
- * last, so that a later call completes an interrupted one.
+ * last, so that a later call completes an interrupted one. The entries of `strayUids` change too, for
+ * an interrupted call that had another target.
  */
-export async function transferTree(root: string, { uid, gid }: Owner): Promise<void> {
-  const before = (await lstat(root)).uid;
-  if (process.getuid?.() !== 0 || before === uid) return;
+export async function transferTree(
+  root: string,
+  { uid, gid }: Owner,
+  strayUids: readonly number[] = [],
+): Promise<void> {
+  const from = [(await lstat(root)).uid, ...strayUids].filter((it) => it !== uid);
+  if (process.getuid?.() !== 0 || from.length === 0) return;
   await walkTree(root, async (_, stats, path) => {
-    if (stats.uid === before) await lchown(path, uid, gid).catch(ignoreMissing);
+    if (from.includes(stats.uid)) await lchown(path, uid, gid).catch(ignoreMissing);
     return true;
   });
   await lchown(root, uid, gid);

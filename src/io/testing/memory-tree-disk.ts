@@ -242,11 +242,12 @@ function treeOperations(calls: SystemCalls) {
     withEntry,
     walkTree,
     removeTree: (path) => calls.removeTree(path),
-    async transferTree(root, owner) {
+    async transferTree(root, owner, strayUids = []) {
       const before = await calls.read(() => files.get(root, false).uid);
-      if (before === owner.uid) return;
+      const from = [before, ...strayUids].filter((it) => it !== owner.uid);
+      if (from.length === 0) return;
       await walkTree(root, async (_, stats, path) => {
-        if (stats.uid === before) await calls.chown(path, owner).catch(ignoreMissing);
+        if (from.includes(stats.uid)) await calls.chown(path, owner).catch(ignoreMissing);
         return true;
       });
       await calls.chown(root, owner);

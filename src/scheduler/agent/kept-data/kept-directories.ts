@@ -23,6 +23,7 @@ import { KeptLinker, linkTarget } from "./kept-linker.ts";
 import { KeptNotices, type KeptNoticesDependencies } from "./kept-notices.ts";
 import type { ReleaseSystem } from "./release-system.ts";
 import { syncKeptLayout } from "./sync-kept-layout.ts";
+import { transferKeptData } from "./transfer-kept-data.ts";
 
 export interface KeptDirectoriesDependencies
   extends KeptNoticesDependencies,
@@ -180,8 +181,8 @@ export class KeptDirectories {
     return this.contracts.exclusively(worker, async () => {
       const owner = await this.#disk.statEntry(release);
       if (!owner || (await this.contracts.isBeingRestored(worker))) return;
-      for (const { directory } of (await this.contracts.inspect(worker)).paths)
-        await this.#disk.transferTree(directory, owner);
+      const inventory = await this.contracts.inspect(worker);
+      await transferKeptData(this.#disk, this.#options.dataFolder, worker, inventory, owner);
     });
   }
 

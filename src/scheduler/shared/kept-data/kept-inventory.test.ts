@@ -308,6 +308,40 @@ test("an empty restored path stays kept although its setting is removed before t
   expect([await kept.list("shop"), (await record())?.paths]).toEqual([["uploads"], []]);
 });
 
+test.each([
+  ["the previous user", 1],
+  ["a third user", 3],
+])(
+  "an interrupted change of user leaves no file that %s cannot get on a full disk",
+  async (_, next) => {
+    const giveTo = (uid: number) => {
+      files.setAttributes(files.get(one), { uid, gid: uid });
+      return kept.giveTo("shop", one);
+    };
+    for (let call = 1; ; call++) {
+      await reset();
+      await fill();
+      await giveTo(1);
+      let callsLeft = call;
+      beforeSystemCall = () => {
+        if (--callsLeft <= 0) throw new Error("killed");
+      };
+      await giveTo(2).catch(() => expect(callsLeft).toBeLessThan(1));
+      if (callsLeft > 0) return expect(call).toBeGreaterThan(20);
+      beforeSystemCall = () => {};
+      files.get(folder).volume.lacks = "blocks";
+      await giveTo(next);
+      const others = files
+        .walk(folder)
+        .filter(([path, { uid }]) => path !== folder && uid !== next);
+      expect(
+        others.map(([path]) => path),
+        `call ${call}`,
+      ).toEqual([]);
+    }
+  },
+);
+
 describe("a path from a failed deploy", () => {
   const more = [...keep, "public/storage/avatars"];
 

@@ -28,6 +28,8 @@ const ledgerSchema = z.object({
   releases: z.record(z.string(), z.array(z.string())),
   /** The releases whose program may replace a link, because it has done so or is new to the link. */
   replacing: z.array(z.string()),
+  /** The users that may own a part of the data, because a transfer to them has not finished. */
+  strayUids: z.array(z.number()).optional(),
 });
 
 export type LinkLedger = z.output<typeof ledgerSchema>;
