@@ -312,7 +312,7 @@ test.each([
   ["the previous user", 1],
   ["a third user", 3],
 ])(
-  "an interrupted change of user leaves no file that %s cannot get on a full disk",
+  "%s gets all files after an interrupted change of user, even on a full disk",
   async (_, next) => {
     const giveTo = (uid: number) => {
       files.setAttributes(files.get(one), { uid, gid: uid });
