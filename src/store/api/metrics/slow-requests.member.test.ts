@@ -1,3 +1,5 @@
+import { performance } from "node:perf_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { type FailpointName, failpoints } from "../../../base/failpoint.ts";
@@ -21,6 +23,15 @@ async function start() {
   return { url, lines, put };
 }
 
+/**
+ * Resolves after the event loop has been idle for `pauseMs` in total. Busy time counts as
+ * "event-loop", and a process that runs many test files can stay busy for longer than that.
+ */
+async function passIdleTime(): Promise<undefined> {
+  const before = performance.eventLoopUtilization();
+  while (performance.eventLoopUtilization(before).idle < pauseMs) await sleep(50);
+}
+
 test.each<[FailpointName, string]>([
   ["raftBeforeSave", "wal-sync"],
   ["raftBeforeLeaderSend", "event-loop"],
@@ -29,7 +40,7 @@ test.each<[FailpointName, string]>([
   await put();
   failpoints[failpoint] = {
     term: "sleep",
-    reach: () => new Promise((resolve) => setTimeout(() => resolve(undefined), pauseMs)),
+    reach: passIdleTime,
     reachSync: () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pauseMs),
   };
   await put().finally(() => {
