@@ -1,4 +1,5 @@
 // Runs Connect's conformance suite against Portal's gRPC server and client.
+// It runs alone, because some cases must cancel a call in the 200 ms before the server completes it.
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { binary } from "./binaries.mjs";
