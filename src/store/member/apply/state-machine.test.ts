@@ -382,6 +382,23 @@ describe("a physical compaction", () => {
     const sizeBytes = world.database.committed.size().totalBytes;
     expect(sizeBytes).toBeLessThan(2000);
   });
+
+  it("does not wait for compactions that are requested after it", async () => {
+    const { store } = world.replica;
+    for (let i = 0; i < 200; i++) await world.put("a", `v${i}`);
+    await world.compact(100);
+    let finishedAtReply: number | undefined;
+    void world.replica.whenCompacted().then(() => {
+      finishedAtReply = store.finishedCompaction;
+    });
+    for (let revision = 101; revision <= 200; revision++) {
+      await world.compact(revision);
+      await world.pass(10, 10);
+      expect(store.pendingCompactions).toBeGreaterThan(0);
+    }
+    expect(store.finishedCompaction).toBeGreaterThan(100);
+    expect(finishedAtReply).toBeGreaterThanOrEqual(100);
+  });
 });
 
 describe("invalid requests in the log", () => {

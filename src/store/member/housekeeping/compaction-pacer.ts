@@ -42,7 +42,7 @@ export class CompactionPacer {
   readonly #dependencies: PacerDependencies;
   readonly #pauseMs: number;
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 10_000 });
-  readonly #waiters: { resolve(): void; reject(error: Error): void }[] = [];
+  #waiters: { revision: number; resolve(): void; reject(error: Error): void }[] = [];
   #isStopped = false;
   #seenRevision = 0;
   /** The cold data that the next step reads. */
@@ -64,9 +64,12 @@ export class CompactionPacer {
     setImmediate(() => this.#work(reporter, 0));
   }
 
-  /** Resolves when the current work finishes. Call it only while `isRunning` is true. */
-  whenDone(): Promise<void> {
-    return new Promise((resolve, reject) => this.#waiters.push({ resolve, reject }));
+  /**
+   * Resolves when the compactions up to `revision` have finished, or the work stops. Call it only
+   * while `isRunning` is true.
+   */
+  whenDone(revision: number): Promise<void> {
+    return new Promise((resolve, reject) => this.#waiters.push({ revision, resolve, reject }));
   }
 
   /** Rejects the pending calls of `whenDone`. The work continues. */
@@ -92,6 +95,7 @@ export class CompactionPacer {
       for (const { resolve } of this.#waiters.splice(0)) resolve();
       return;
     }
+    this.#resolveWaitersUpTo(store.finishedCompaction);
     if (error) this.onFailed?.(error);
     if (error)
       logger
@@ -101,6 +105,11 @@ export class CompactionPacer {
     const again = () => this.#work(reporter, clock.now() - endedMs);
     if (this.#load && !error) return void this.#load.then(again);
     clock.setTimer(error ? this.#backoff.nextDelayMs() : this.#pauseMs, again, { unref: true });
+  }
+
+  #resolveWaitersUpTo(finished: number): void {
+    for (const { revision, resolve } of this.#waiters) if (revision <= finished) resolve();
+    this.#waiters = this.#waiters.filter(({ revision }) => revision > finished);
   }
 
   /**

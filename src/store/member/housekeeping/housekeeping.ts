@@ -303,13 +303,14 @@ export class Housekeeping {
    * disk blocks them. They then continue when there is space.
    */
   async whenCompacted(): Promise<void> {
+    const { compactRevision } = this.#store;
     // A flush in progress may have begun before the request, and would keep the next from starting.
     this.#lowPriorityEndMs = 0;
     await this.#flushing;
     if (this.#compaction.isRunning) {
       // A compaction starts only after it has been flushed.
       this.#flush();
-      await this.#compaction.whenDone();
+      await this.#compaction.whenDone(compactRevision);
     }
     const { compactionDamage } = this.#dependencies.containment;
     if (compactionDamage) throw compactionDamage;
