@@ -23,10 +23,12 @@ for path in /etc /usr/libexec /var/lib; do
   mount -t overlay -o "lowerdir=$path,upperdir=$folder/upper$path,workdir=$folder/overlay$path" overlay $path
 done
 # These start empty even if the host is a Kubernetes node itself.
-for path in /etc/{cni/net.d,containerd,kubernetes} /var/lib/{cni,containerd,etcd,kubelet,volumes} /var/log; do
+for path in /etc/{cni/net.d,containerd,kubernetes} /var/lib/{cni,containerd,etcd,kubelet} /var/log; do
   mkdir -p "$folder$path" $path
   mount --bind "$folder$path" $path
 done
+# The volumes are in memory, because other tests can stall the host's disk for seconds, which members log as a fault.
+mount --mkdir -t tmpfs -o mode=755 tmpfs /var/lib/volumes
 mkdir "$folder"/{home,tmp}
 
 mount -t sysfs -o ro sysfs /sys
