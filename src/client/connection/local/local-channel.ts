@@ -56,6 +56,8 @@ export class LocalChannel implements LocalCallOwner {
   #isScheduled = false;
   /** Undefined until the first batch of a turn. */
   #sliceEndMs: number | undefined = undefined;
+  /** The number of scheduled calls of `#onTurn`. The last one allows the next slice. */
+  #pendingTurns = 0;
   #isClosed = false;
 
   constructor(options: LocalChannelOptions, { connection, clock }: LocalChannelDependencies) {
@@ -98,7 +100,9 @@ export class LocalChannel implements LocalCallOwner {
   release(call: LocalClientCall): void {
     if (!this.#open.delete(call)) this.#waiting.delete(call);
     else if (this.#waiting.size > 0) this.#scheduleBatch();
-    if (this.#open.size > 0) this.#endSliceAt(Number.NEGATIVE_INFINITY);
+    // Only the first answer postpones the next slice, or a steady flow of answers would starve the queue.
+    if (this.#open.size > 0 && this.#sliceEndMs !== Number.NEGATIVE_INFINITY)
+      this.#endSliceAt(Number.NEGATIVE_INFINITY);
   }
 
   #scheduleBatch(): void {
@@ -113,13 +117,16 @@ export class LocalChannel implements LocalCallOwner {
       inRootContext(this.#runBatch);
   };
 
+  /** The next slice follows the immediates that are already queued, such as a delivery of events. */
   #endSliceAt(endMs: number): number {
-    if (this.#sliceEndMs === undefined) setImmediate(this.#onTurn);
+    this.#pendingTurns++;
+    setImmediate(this.#onTurn);
     this.#sliceEndMs = endMs;
     return endMs;
   }
 
   readonly #onTurn = (): void => {
+    if (--this.#pendingTurns > 0) return;
     this.#sliceEndMs = undefined;
     if (this.#isScheduled) this.#runInSlice();
   };
