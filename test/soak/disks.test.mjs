@@ -2,7 +2,7 @@
 // faults of disk-faults.mjs. The cluster must become whole after every round without an operator, and
 // no member may exit. The seed fixes the choice of faults, but not their timing.
 //
-//     PORTAL_TEST_MINUTES     the duration
+//     PORTAL_TEST_MINUTES     the duration, which is extended if no fault has hit a repair yet
 //     PORTAL_TEST_ROUNDS      the cycle of rounds, "one,all,one,away,outage" by default
 //     PORTAL_TEST_FAULT_LOG   the file for the faults and the members' logs
 import assert from "node:assert/strict";
@@ -24,6 +24,8 @@ import { positiveNumber } from "./settings.mjs";
 
 /** Only catches hangs, because the machine may be busy. */
 const patienceMs = 600_000;
+/** The longest extension of a run. Whether a fault hits a repair depends on timing. */
+const maxExtensionMs = 300_000;
 const roundsPerCompaction = 4;
 /** The kinds of round. Each receives whether it should disturb its repair. */
 const roundKinds = {
@@ -84,7 +86,7 @@ afterAll(async () => {
 });
 skipAfterFailure({ firstOnly: true });
 
-const timeout = runMs + patienceMs;
+const timeout = runMs + maxExtensionMs + patienceMs;
 
 test(`the cluster heals after every round (seed ${firstSeed})`, { timeout }, async () => {
   onTestFinished(async () => {
@@ -95,10 +97,12 @@ test(`the cluster heals after every round (seed ${firstSeed})`, { timeout }, asy
   const deadline = performance.now() + runMs;
   await waitForWrites();
   for (const member of cluster.members) await retry(() => flush(member));
-  for (let round = 1; performance.now() < deadline; round += 1) {
-    const kind = rounds[(round - 1) % rounds.length];
+  for (let round = 1; performance.now() < deadline + maxExtensionMs; round += 1) {
+    const isExtended = performance.now() >= deadline;
+    if (isExtended && !lacksDisturbedRepair()) break;
+    const kind = isExtended ? "one" : rounds[(round - 1) % rounds.length];
     const cycle = Math.floor((round - 1) / rounds.length);
-    await roundKinds[kind](cycle % 3 !== 1);
+    await roundKinds[kind](isExtended || cycle % 3 !== 1);
     const startedMs = performance.now();
     await waitUntilRepaired(cluster);
     assertNoExit();
@@ -134,9 +138,14 @@ test("the history is linearizable, and every member has every acknowledged write
 
 test("the run repaired members and disturbed a repair", () => {
   assert.ok(repairs.database + repairs.log > 0);
-  if (rounds.includes("one"))
-    assert.ok([...faults.counts.values()].some(({ duringRepair }) => duringRepair > 0));
+  assert.ok(!lacksDisturbedRepair(), "no fault was injected during a repair");
 });
+
+/** Only rounds of the kind "one" aim a fault at a repair. */
+function lacksDisturbedRepair() {
+  const counts = [...faults.counts.values()];
+  return rounds.includes("one") && !counts.some(({ duringRepair }) => duringRepair > 0);
+}
 
 async function waitForWrites() {
   const goal = load.acknowledgedWrites + 30;
