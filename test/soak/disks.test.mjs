@@ -141,7 +141,7 @@ test("the run repaired members and disturbed a repair", () => {
   assert.ok(!lacksDisturbedRepair(), "no fault was injected during a repair");
 });
 
-/** Only rounds of the kind "one" aim a fault at a repair. */
+/** Only rounds of the kind "one" wait for a repair to begin before they disturb it. */
 function lacksDisturbedRepair() {
   const counts = [...faults.counts.values()];
   return rounds.includes("one") && !counts.some(({ duringRepair }) => duringRepair > 0);
