@@ -1,5 +1,6 @@
 // The app "blog" of a recorded server (see released-server.mjs). It is deployed from portal.yaml, and
 // keeps a directory and a single file. The file is a SQLite database, which a backup treats specially.
+// The app also streams a dump of that database into the backups.
 
 /** Prints the app's version, variable, secret, uploads and rows. A POST adds an upload and a row. */
 export const visitBlog = "curl -sSf --max-time 30 -H Host:blog.example.com http://127.0.0.1";
@@ -12,6 +13,7 @@ const files = {
 domains: [http://blog.example.com]
 keep: [uploads, posts.db]
 release: sqlite3 posts.db "create table if not exists posts (title)"
+dump: sqlite3 -cmd ".timeout 20000" posts.db .dump
 environment: { THEME: dark }
 secrets: [API_KEY]
 processes:

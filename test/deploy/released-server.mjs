@@ -79,7 +79,10 @@ export async function recordServer(recording, commit) {
     const [, key] = /restored:\s+(\w+)/.exec(sh(`portal setup --backup ${backupLocation}`));
     // This waits for the backup that setup has started.
     sh("systemctl start portal-data-backup");
+    const restic = `RESTIC_PASSWORD=${key} restic --repo ${backupLocation} --no-cache --no-lock`;
+    const [dump] = JSON.parse(sh(`${restic} snapshots --json --host dump:blog --path /dump`));
     mkdirSync(recording);
+    writeFileSync(join(recording, "dump-id.txt"), `${dump.short_id}\n`);
     writeFileSync(join(recording, "backup-key.txt"), `${key}\n`);
     writeFileSync(join(recording, "blog-page.txt"), `${sh(visitBlog)}\n`);
     writeFileSync(join(recording, "commit"), `${commit}\n`);

@@ -1,6 +1,7 @@
 // Upgrades each recorded server (see released-server.mjs) to this version while its site has a
 // visitor. The laptop keeps the release's command line and its token. From release 5 on, this
-// version also restores the server's recorded backup on an empty machine.
+// version also restores the server's recorded backup on an empty machine. From release 6 on, it
+// loads the recorded dump on both servers.
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -40,6 +41,7 @@ describe.for(recordings)("release $number", ({ number, recording }) => {
   const hasBackup = existsSync(join(recording, "backup.tar.xz"));
   const page = read("page.txt");
   const blogPage = hasBackup ? read("blog-page.txt") : undefined;
+  const dumpId = existsSync(join(recording, "dump-id.txt")) ? read("dump-id.txt") : undefined;
   const machine = join(folder, String(number));
   let shared;
   beforeAll(async () => {
@@ -51,14 +53,14 @@ describe.for(recordings)("release $number", ({ number, recording }) => {
     await restoreServer(machine, shared);
   });
 
-  describeUpgrade({ page, blogPage }, () => bootServer(machine, shared));
+  describeUpgrade({ page, blogPage, dumpId }, () => bootServer(machine, shared));
   if (hasBackup) {
     const key = read("backup-key.txt");
-    describeRestore({ page, blogPage, key }, () => bootServer(`${machine}-new`, shared));
+    describeRestore({ page, blogPage, dumpId, key }, () => bootServer(`${machine}-new`, shared));
   }
 });
 
-function describeUpgrade({ page, blogPage }, boot) {
+function describeUpgrade({ page, blogPage, dumpId }, boot) {
   describe("the upgrade", () => {
     const visits = blogPage ? [visit, visitBlog] : [visit];
     const whileVisited = (action) => withVisitor(server, action, visits);
@@ -114,6 +116,8 @@ function describeUpgrade({ page, blogPage }, boot) {
       });
     }
 
+    if (dumpId) testDump(() => server, dumpId, blogPage);
+
     test("after a crash of the machine, the site returns", async () => {
       const before = server.sh(visits.join("; "));
       await server.close();
@@ -126,7 +130,7 @@ function describeUpgrade({ page, blogPage }, boot) {
   });
 }
 
-function describeRestore({ page, blogPage, key }, boot) {
+function describeRestore({ page, blogPage, dumpId, key }, boot) {
   describe("the restore", () => {
     let server;
     const sh = (script) => server.sh(script);
@@ -143,12 +147,23 @@ function describeRestore({ page, blogPage, key }, boot) {
       assert.deepEqual([sh(visit), sh(visitBlog)], [page, blogPage]);
     });
 
+    if (dumpId) testDump(() => server, dumpId, blogPage);
+
     test("the restored server accepts the recorded token, and backups continue", () => {
       sh("tar --extract --file /recording/files.tar.xz --directory / laptop");
       laptop(`${inBlog}; sed -i s/version-2/version-3/ server.js; portal deploy`);
       assert.equal(sh(visitBlog), blogPage.replace("version-2", "version-3"));
       checkNewBackup(server);
     });
+  });
+}
+
+function testDump(getServer, dumpId, blogPage) {
+  test("the recorded dump brings back the app's rows", () => {
+    const { sh } = getServer();
+    sh("portal run --app blog -- sqlite3 posts.db 'alter table posts rename to lost' </dev/null");
+    sh(`portal data load blog 'sqlite3 -bail posts.db' --to ${dumpId} --yes`);
+    assert.equal(sh(visitBlog), blogPage);
   });
 }
 

@@ -1,5 +1,5 @@
-// Records the public API, example programs, data directories, backups and a production server of
-// the checked-out commit in the next numbered directory. Run it as root on Debian for each release:
+// Records the public API, example programs, data directories, backups, an audit log and a production
+// server of the checked-out commit in the next numbered directory. Run it as root on Debian:
 //
 //     node tools/build.mjs && node test/released/record.mjs
 import { execFile, execFileSync } from "node:child_process";
@@ -11,6 +11,7 @@ import { promisify } from "node:util";
 import { MockS3 } from "../../dist/src/operations/backup/s3/testing/mock-s3.js";
 import { recordServer } from "../deploy/released-server.mjs";
 import { portalScript, startPortal } from "../support/servers.mjs";
+import { auditSearches, searchAuditLog, writeAuditLog } from "./audit-log.mjs";
 import { Client, prefix } from "./built-package.mjs";
 import { deployWorker } from "./deployed-worker.mjs";
 import { addUsers, createWorker, fillStore, rootAccount, writeTail } from "./fill-store.mjs";
@@ -42,6 +43,7 @@ try {
   await recordData("deployed", deployWorker);
   await recordData("values", storeValues);
   await recordBackups();
+  await recordAuditLog();
   const commit = execFileSync("git", ["rev-parse", "HEAD"], { encoding: "utf8" }).trim();
   await recordServer(join(folder, "server"), commit);
   console.log(`recorded in ${folder}`);
@@ -91,6 +93,19 @@ async function recordData(name, finish) {
   await (name === "killed" ? server.kill() : server.terminate());
   packFolder(server.dataDir, packed);
   await server.stop();
+}
+
+/** Records an audit log and the results of searches in it. */
+async function recordAuditLog() {
+  const logs = mkdtempSync(join(tmpdir(), "portal-audit-"));
+  const file = join(logs, "audit.log");
+  await writeAuditLog(file);
+  const searches = [];
+  for (const flags of auditSearches)
+    searches.push({ flags, ...(await searchAuditLog(file, flags)) });
+  writeFileSync(join(folder, "audit.json"), `${JSON.stringify(searches, undefined, 2)}\n`);
+  packFolder(logs, join(folder, "audit"));
+  rmSync(logs, { recursive: true });
 }
 
 /**

@@ -109,7 +109,7 @@ async function storeTypedValues(client) {
   // A newer version of the app writes all fields, and an older version then updates one of them.
   await client.typed("users/", z.looseObject({})).put("ann", { ...storedUser, email: "" });
   const users = client.typed("users/", schemas.user);
-  await users.update("ann", (user) => ({ ...user, email: storedUser.email }));
+  await users.update("ann", (user) => ({ ...user, email: storedUser.email }), { hidden: "keep" });
 
   await client.typed("stock/", schemas.item).put("tea", { count: 3 });
   // This item predates the field `unit`.

@@ -34,6 +34,11 @@ const onlyJavaScript = [
   "5/programs/events-guide.mjs(17,19)",
   "5/programs/groupcache-guide.mjs(36,45)",
   "5/programs/micro-guide.mjs(24,36)",
+  "6/programs/client-guide.mjs(22,45)",
+  "6/programs/cluster.mjs(54,15)",
+  "6/programs/events-guide.mjs(17,19)",
+  "6/programs/groupcache-guide.mjs(36,45)",
+  "6/programs/micro-guide.mjs(24,36)",
 ];
 
 test("all entry points follow the rules for public types", { timeout: patienceMs }, async () => {
