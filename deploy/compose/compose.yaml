@@ -7,7 +7,7 @@
 name: portal
 
 x-container: &container
-  image: portal:0.5.0
+  image: portal:0.6.0
   # No registry has this image, and one with the same name would not be Portal.
   pull_policy: never
   read_only: true

@@ -1,7 +1,7 @@
 # Builds Portal's image. Run these commands in the repository's root:
 #
-#     docker build -f deploy/image/Dockerfile -t portal:0.5.0 .
-#     docker build -f deploy/image/Dockerfile -t portal:0.5.0-root --target root .
+#     docker build -f deploy/image/Dockerfile -t portal:0.6.0 .
+#     docker build -f deploy/image/Dockerfile -t portal:0.6.0-root --target root .
 #
 # See docs/operate/docker.md.
 
