@@ -23,9 +23,9 @@ export class RunScope {
   }
 
   /** Runs a command and resolves to its exit status, which is null if a signal ended it. */
-  async run([program, ...words]) {
+  async run([program, ...words], cwd = root) {
     const child = spawn(program, words, {
-      cwd: root,
+      cwd,
       env: { ...process.env, TMPDIR: this.folder, ...(isWindows && { TEMP: this.folder }) },
       stdio: ["ignore", "inherit", "inherit"],
       // Only the runner may receive Ctrl-C. Servers that received it would fail their tests.

@@ -1,0 +1,81 @@
+# The tests of earlier releases that may fail on the current code. docs/internals/testing.md explains the reasons.
+#
+# `tests` maps a file's path in the release to parts of test titles, or to "*" for any title.
+# `count` is the number of failures in a family. `sometimes` marks failures that depend on timing.
+
+# The client
+
+- releases: [0.3.0, 0.4.0]
+  reason: contradiction
+  why: The test expects `op.put` to refuse `ttlMs`, which programs for 0.5.0 pass to it.
+  tests:
+    src/client/kv/update.member.test.ts: [rejects invalid arguments without writing]
+
+- releases: [0.3.0]
+  reason: contradiction
+  why: Since 0.4.0, a watch whose previous value is compacted delivers the event without that value, as etcd does.
+  tests:
+    test/grpc-proxy.member.test.ts: [a compacted previous value cancels only the watches that request it]
+
+# Typed values
+
+- releases: [0.4.0]
+  reason: contradiction
+  why: 0.4.0 guessed which copies inherit hidden data. In 0.5.0, a write of a copy drops that data and warns, unless it passes `hidden`.
+  count: 239
+  tests:
+    src/client/typed/rolling-deploy.member.test.ts: ["*"]
+
+- releases: [0.4.0]
+  reason: contradiction
+  why: These tests also write copies, for which 0.5.0 drops hidden data and warns.
+  tests:
+    src/client/typed/typed-keys.member.test.ts: [calls on one key keep their order]
+    src/client/typed/value-encoder.member.test.ts: [an update keeps a value that a fallback hides]
+
+- releases: [0.4.0]
+  reason: contradiction
+  why: The tests expect the refusal of writes that 0.5.0 accepts.
+  tests:
+    src/client/typed/value-encoder.member.test.ts: [refuses a copy under a new key, refuses a schema that would read the clock]
+
+# The libraries
+
+- releases: [0.3.0, 0.4.0]
+  reason: internals
+  why: The tests give the internal keepalive class a fake connection, whose interface has changed.
+  tests:
+    src/rpc/grpc/building-blocks.test.ts: [pings after silence, keeps a connection open while data still arrives]
+
+- releases: [0.3.0]
+  reason: wrong result
+  why: 0.3.0 ignored a bare number in place of the options, and stored a record forever that was meant to expire.
+  tests:
+    test/micro/no-silent-loss.test.ts: ["with a warning: a bare number"]
+
+# The commands
+
+- releases: [0.3.0]
+  reason: contradiction
+  why: Where 0.3.0 refused `worker exec` without `--remote`, 0.4.0 runs the command on an agent.
+  tests:
+    src/cli/worker/deploy-action.process.test.ts: [a deploy keeps the other settings]
+    src/scheduler/tokens/token-routes.process.test.ts: [an operator's own command never gets the variables]
+
+- releases: [0.4.0]
+  reason: contradiction
+  why: 0.5.0 gives a site in `portal.yaml` quicker restarts by default, and its version of the test expects them.
+  tests:
+    src/cli/app/app-commands.member.test.ts: [turns a site and its siblings into an app that loses nothing]
+
+- releases: [0.3.0, 0.4.0]
+  reason: contradiction
+  why: The page quotes the hint for a full store, and the same test in 0.5.0 requires a longer hint.
+  tests:
+    test/operate.process.test.ts: [operate/troubleshooting.md]
+
+- releases: [0.3.0]
+  reason: contradiction
+  why: The page quotes the output of a rollback, which since 0.4.0 begins with what the rollback replaces.
+  tests:
+    test/operate.process.test.ts: [scheduler/README.md]
