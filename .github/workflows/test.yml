@@ -52,6 +52,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
+          # The tests of the releases come from their commits.
+          fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
@@ -74,7 +76,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # One check installs the package from a clone of this checkout.
+          # The tests of the releases come from their commits, and one check clones this checkout.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-go@v6
