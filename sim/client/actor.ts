@@ -52,15 +52,17 @@ export class Actor {
   /** The lease that some of the client's locks share. */
   lease: Lease | undefined;
   runningFunctions = 0;
+  readonly #hasSlowSchema: boolean;
 
   constructor(name: string, client: Client, random: Random, world: ActorDependencies) {
     this.name = name;
     this.client = client;
     this.random = random;
     this.world = world;
+    this.#hasSlowSchema = !random.chance(0.7);
     this.typed = client.typed(
       "typed/",
-      random.chance(0.7) ? schema : schema.refine(() => this.slowly(3 * random.float(), true)),
+      this.#hasSlowSchema ? schema.refine(() => this.slowly(3 * random.float(), true)) : schema,
     );
     this.keyv = new KeyvPortal(client);
     this.storage = portalDriver(client);
@@ -77,13 +79,17 @@ export class Actor {
     run: (tag: string) => Promise<Answer>,
     more: Partial<Intent> = {},
   ): Promise<Call> {
-    const isOwnUpdate = (call: Call) =>
-      call.client === this.name &&
-      call.effect === "append" &&
-      call.keys.some((key) => keys.includes(key));
-    const passesUpdates =
-      this.runningFunctions > 0 && [...this.world.history.open].some(isOwnUpdate);
-    const intent = { name, effect, keys, passesUpdates, ...more };
+    const open = [...this.world.history.open].filter(({ client }) => client === this.name);
+    const earlier = open.filter(
+      (call) => more.waitsFor || call.keys.some((key) => keys.includes(key)),
+    );
+    const isChecked = this.#hasSlowSchema && name.startsWith("typed.");
+    const isBehindCode = earlier.some((call) => call.waitsForCode);
+    const isBehindUpdate =
+      earlier.some((call) => call.effect === "append") || (isBehindCode && !isChecked);
+    const passesUpdates = this.runningFunctions > 0 && isBehindUpdate;
+    const waitsForCode = more.waitsForCode || isChecked || isBehindCode;
+    const intent = { name, effect, keys, passesUpdates, ...more, waitsForCode };
     return this.world.history.record(this.name, intent, run);
   }
 

@@ -24,8 +24,10 @@ export interface Intent {
   readonly waitsFor?: readonly Call[];
   /** Whether the call may fail without a fault, because of its options or its function. */
   readonly mayFail?: boolean;
-  /** Whether the call was made behind an update of its key while an async function was running. */
+  /** Whether the call was made behind an update, even indirectly, while an async function was running. */
   readonly passesUpdates?: boolean;
+  /** Whether the call may wait for an async function or schema: its own, or that of a call before it. */
+  readonly waitsForCode?: boolean;
   /** The longest time that the call may take without a fault. */
   readonly maxCalmMs?: number;
 }

@@ -51,7 +51,7 @@ export function checkCalls(
       report({ property: Rule.calm, text: describeCall(call) });
     if (!keepsOrder || !call.isPlain || !call.answer) continue;
     checkOrder(Rule.writeOrder, lastWrites.get(call.client), call);
-    lastWrites.set(call.client, call);
+    if (!call.waitsForCode) lastWrites.set(call.client, call);
   }
 }
 
@@ -165,18 +165,22 @@ class KeyRules {
   }
 
   #checkRevisions(): void {
-    const seen = new Map<number, string>();
     for (const call of this.#calls) {
       const at = call.keys.indexOf(this.#key);
       const tags = call.answer?.tags?.[at];
-      for (const revision of [call.answer?.modRevisions?.[at], call.answer?.revision]) {
-        if (revision === undefined || tags === undefined) continue;
-        const known = Number.isInteger(revision)
-          ? this.#timeline.at(revision).tags
-          : seen.get(revision);
-        if ((known ?? tags) !== tags)
-          this.#fail(Rule.revision, `${revision} is "${known}", but not in`, call);
-        seen.set(revision, tags);
+      if (tags === undefined) continue;
+      const [modRevision, revision] = [call.answer?.modRevisions?.[at], call.answer?.revision];
+      const own = this.#timeline.states.find(({ writer }) => writer === call);
+      if (own && !Number.isInteger(own.position)) {
+        // A replaced value comes with the write's revision, and with a `modRevision` below it.
+        const below = Math.floor(own.position);
+        if (revision !== below + 1 || (modRevision ?? below) !== below)
+          this.#fail(Rule.revision, `the value was replaced at ${below + 1}, but not in`, call);
+        continue;
+      }
+      for (const one of [modRevision, revision]) {
+        const known: string = one === undefined ? tags : this.#timeline.at(one).tags;
+        if (known !== tags) this.#fail(Rule.revision, `${one} is "${known}", but not in`, call);
       }
     }
   }
@@ -259,13 +263,13 @@ function crowdedCalls(calls: readonly Call[]): Set<Call> {
 function mayChangeAt(call: Call, position: number): boolean {
   const { answer, error, start } = call;
   if (error?.notExecuted || answer?.hasChanged === false) return false;
-  if (answer?.revision !== undefined) return Math.ceil(answer.revision) === Math.ceil(position);
+  if (answer?.revision !== undefined) return answer.revision === Math.ceil(position);
   return position > start.revision && position <= lastChance(call);
 }
 
 /** Returns the last revision at which a call may take effect. A failed one has no such limit. */
 function lastChance({ answer, end }: Call): number {
-  return answer ? Math.ceil(answer.revision ?? end.revision) : Infinity;
+  return answer ? (answer.revision ?? end.revision) : Infinity;
 }
 
 function isMissing({ value }: KeyState): boolean {

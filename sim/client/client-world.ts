@@ -145,11 +145,14 @@ class ClientWorld {
 
   counts(): Record<string, number> {
     const { calls } = this.history;
+    const updated = calls.flatMap(
+      ({ effect, answer }) => (effect === "append" && answer?.revision) || [],
+    );
     return {
       calls: calls.length,
       disturbed: calls.filter(({ isDisturbed }) => isDisturbed).length,
       failed: calls.filter(({ error, mayFail }) => error && !mayFail).length,
-      combined: calls.filter(({ answer }) => !Number.isInteger(answer?.revision ?? 0)).length,
+      combined: updated.length - new Set(updated).size,
       releases: calls.filter(({ waitsFor }) => waitsFor).length,
       clients: this.#actors.length,
       faults: this.#nemesis.faults,

@@ -67,7 +67,7 @@ export function updateBeforeSlowOne(actor: Actor): Promise<unknown> {
   const isIdle = [...actor.world.history.open].every(({ client }) => client !== actor.name);
   return Promise.all([
     actor.call("update", "append", [key], append(false), isIdle ? { maxCalmMs: 400 } : {}),
-    actor.call("slow update", "append", [key], append(true)),
+    actor.call("slow update", "append", [key], append(true), { waitsForCode: true }),
   ]);
 }
 
@@ -135,7 +135,7 @@ function update(actor: Actor): Promise<Call> {
     "append",
     [key],
     run,
-    { mayFail },
+    { mayFail, waitsForCode: waitMs > 0 },
   );
 }
 

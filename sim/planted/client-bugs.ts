@@ -1,8 +1,9 @@
 // Bugs that are planted in the client and the adapters to test the simulator itself. Each removes one
 // safeguard. The simulator must report the rule that it protects within the stated number of seeds.
 
-import { type Access, CallOrder } from "../../src/client/connection/call-order.ts";
+import { CallOrder } from "../../src/client/connection/call-order.ts";
 import { Caller } from "../../src/client/connection/caller.ts";
+import type { Access } from "../../src/client/connection/turn.ts";
 import { KeyspaceClient } from "../../src/client/keyspace-client.ts";
 import { KeyValue } from "../../src/client/kv/key-value.ts";
 import { UpdateChain } from "../../src/client/kv/update-chain.ts";
@@ -65,7 +66,7 @@ export const plantedClientBugs: readonly PlantedClientBug[] = [
       ),
   },
   {
-    name: "combined updates all report the revision of their write",
+    name: "combined updates all report the modRevision of their write",
     breaks: Rule.revision,
     maxSeeds: 20,
     plant: () =>
@@ -75,9 +76,9 @@ export const plantedClientBugs: readonly PlantedClientBug[] = [
         (resultOf) =>
           function (this: UpdateChain, ...values) {
             const { current, revision } = resultOf.apply(this, values);
-            const round = (pair?: KeyValue) =>
-              pair && new KeyValue({ ...pair, modRevision: Math.ceil(pair.modRevision) });
-            return { current: current.map(round), revision: Math.ceil(revision) };
+            const asStored = (pair?: KeyValue) =>
+              pair && new KeyValue({ ...pair, modRevision: revision });
+            return { current: current.map(asStored), revision };
           },
       ),
   },

@@ -15,11 +15,11 @@ import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
 import { callKinds, clientOptionRules, toTimeLimitMs } from "./call-options.ts";
 import { Cluster } from "./cluster.ts";
-import type { Turn } from "./connection/call-order.ts";
 import { Caller, type RetryOptions } from "./connection/caller.ts";
 import { type Credentials, TokenSource } from "./connection/credentials.ts";
 import { splitEndpoints } from "./connection/endpoint.ts";
 import { connectTransport, type TlsOptions, type Transport } from "./connection/grpc-transport.ts";
+import type { Turn } from "./connection/turn.ts";
 import { cleanUpQuietly, invalidArgument, toPortalError } from "./errors.ts";
 import { KeyspaceClient, type SharedConnections } from "./keyspace-client.ts";
 import { allKeys, toWireRange } from "./kv/key-range.ts";
@@ -267,8 +267,8 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   /** @internal Like `close`, but first gives the unfinished writes up to `limitMs`. */
   async closeAfterWrites(limitMs: number): Promise<void> {
     const { caller } = this.#connections;
-    // A read of all keys is due when all earlier writes have finished.
-    const access = { kind: "read", reads: [toWireRange(allKeys)], followsChecks: true } as const;
+    // Unlike a read, an update passes none of the earlier writes of the keys that it reads.
+    const access = { kind: "update", reads: [toWireRange(allKeys)] } as const;
     const wait = (turn: Turn) => caller.waitForTurn(turn, { timeoutMs: limitMs });
     await cleanUpQuietly(() => caller.inOrder(access, wait));
     await this.close();

@@ -13,25 +13,21 @@
 // behind an unanswered write of its key, if both leave in the same flight, which is one turn of the
 // event loop. A later flight could reach another member or another leader first, so it has to wait.
 //
-// A write that waits for a silent member or for slow application code would stop the line for all keys.
-// It is stalled instead: it steps aside with the calls that wait for it, and keeps only rule 1.
+// A write that waits for a silent member or for application code would stop the line for all keys. It is
+// stalled instead: the line no longer waits for it, or for the calls behind it in its lanes.
+//
+// Application code may itself read, so a new read passes every turn that waits for such code, even
+// indirectly. A function can thus wait only for functions that start after it, which rules out a cycle.
+// A read that was called before the code started cannot be its own, and keeps its place.
 //
 // Invariant: a write is never sent, or sent again, after a later write of its key may have taken effect.
+// `overlapBurst` makes the only exception.
 
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../errors.ts";
-import { type Keys, type Lane, Lanes } from "./lanes.ts";
-
-export interface Access {
-  /** A plain write is a single request. An update reads before it writes, and is not in the line. */
-  readonly kind: "read" | "write" | "update";
-  readonly reads?: readonly Keys[];
-  readonly writes?: readonly Keys[];
-  /** Makes the call follow the writes of all keys that were called after this `position`. */
-  readonly heldSince?: number | undefined;
-  /** Makes a read wait for the schemas that are checking earlier puts. */
-  readonly followsChecks?: boolean;
-}
+import { type Lane, Lanes } from "./lanes.ts";
+import { overlapBurst } from "./overlap-burst.ts";
+import { type Access, type Flight, type Stall, Turn } from "./turn.ts";
 
 /** The limit of unfinished calls. Further ones fail. */
 export const maxCalls = 200_000;
@@ -48,45 +44,9 @@ const maxQuietWrites = 8;
 const causes = ["function", "schema", "member"] as const;
 type Delay = (typeof causes)[number];
 
-interface Flight {
-  unanswered: number;
-  /** The position of the last rider that may have taken effect. */
-  lastRider: number;
-}
-
-/** A call's place in the order. Only `CallOrder` changes it. */
-export class Turn {
-  readonly access: Access;
-  readonly position: number;
-  readonly written: Lane<Turn>[] = [];
-  readonly read: Lane<Turn>[] = [];
-  /** The turns that directly precede and follow this one in a lane. */
-  earlier: Turn[] = [];
-  readonly later: Turn[] = [];
-  /** A finished turn is cleared once the earlier writes are, since its call may give up before them. */
-  state: "waiting" | "sent" | "finished" | "cleared" = "waiting";
-  readonly delays = { function: 0, schema: 0, member: 0 };
-  unclearedWrites = 0;
-  /** The number of unfinished calls that share the turn. */
-  calls = 0;
-  hasLaterWrite = false;
-  flight: Flight | undefined;
-  hasRider = false;
-  /** True if the turn has had to wait for a write of its key in an earlier flight. */
-  hasMissedFlight = false;
-  onReady: (() => void) | undefined;
-
-  constructor(access: Access, position: number) {
-    this.access = access;
-    this.position = position;
-  }
-}
-
 export class CallOrder {
   /** The number of calls so far. */
   position = 0;
-  /** The position of the latest call that is not a read. */
-  lastWrite = 0;
   readonly #keepsOrder: () => boolean | undefined;
   readonly #lanes = new Lanes<Turn>();
   /** The unfinished plain writes by position, and the position of the first that is unsent. */
@@ -97,14 +57,15 @@ export class CallOrder {
   #lastSent: Turn | undefined;
   /** The writes that may be sent again once the fate of their riders is known. */
   readonly #retries = new Set<Turn>();
-  /** The stalled turns and those that wait for them. They rejoin the line when no stall is left. */
-  readonly #aside = new Set<Turn>();
   /**
    * The only unfinished call, which is in no lane. A program that awaits each call needs no lanes, so a
    * turn joins them only when a second call is made.
    */
   #lone: Turn | undefined;
-  #stalls = 0;
+  /** The number of running functions, and the position at which the latest one started. */
+  readonly #functions = { running: 0, startedAt: 0 };
+  /** The result of `collectWrites`, while it runs. */
+  #collected: Turn[] | undefined;
   #calls = 0;
 
   /** `keepsOrder` reports the server's announcement, or undefined while there is no connection. */
@@ -119,6 +80,7 @@ export class CallOrder {
     if (this.#calls === 0) this.#lone = turn;
     else this.#joinLanes(turn);
     this.#count(turn, 1);
+    if (!turn.isRead) this.#collected?.push(turn);
     if (access.kind === "write") this.#line.set(turn.position, turn);
     this.#advance();
     return turn;
@@ -131,26 +93,36 @@ export class CallOrder {
   share(turn: Turn): boolean {
     this.#indexLone();
     const passesReads = () => turn.written.every(isBusy) && !this.isReady(turn);
-    if (turn.hasLaterWrite || (turn.later.length > 0 && !passesReads())) return false;
+    if (turn.hasLaterWrite || (turn.later.size > 0 && !passesReads())) return false;
     this.#admit();
     this.#count(turn, 1);
+    this.#collected?.push(turn);
     return true;
+  }
+
+  /** Calls `run`, which must not throw. Returns its result and the turns of the writes that it has called. */
+  collectWrites<Result>(run: () => Result): [Result, Turn[]] {
+    const [outer, writes] = [this.#collected, []];
+    this.#collected = writes;
+    const result = run();
+    this.#collected = outer;
+    return [result, writes];
   }
 
   /** Reports whether the call may send a request now. */
   isReady(turn: Turn): boolean {
     if (turn === this.#lone) return true;
     const { earlier } = turn;
-    const isInLine = turn.access.kind === "write" && this.#keepsLine && !this.#aside.has(turn);
-    if (isInLine && turn.position !== this.#head) return false;
+    const followsLine = turn.access.kind === "write" && this.#keepsLine;
+    if (followsLine && turn.position > this.#head) return false;
     if (turn.hasRider && turn.flight?.unanswered) return false;
-    while (earlier.at(-1)?.state === "cleared") earlier.pop();
+    while (earlier.length > 0 && !turn.waitsFor(earlier.at(-1) as Turn)) earlier.pop();
     const obstacle = earlier.findLast((other) => !this.#mayPass(turn, other));
     turn.hasMissedFlight ||= obstacle?.state === "sent" && obstacle.access.kind === "write";
     // Waiting for all flights lets the whole backlog leave in one. Otherwise, two busy keys that are
     // out of step would stop the line at every write.
-    const isFlying = this.#lastSent?.state === "sent" && !this.#aside.has(this.#lastSent);
-    return !obstacle && !(isInLine && turn.hasMissedFlight && isFlying);
+    const isFlying = this.#lastSent?.state === "sent" && !this.#lastSent.isAside;
+    return !obstacle && !(followsLine && !turn.isAside && turn.hasMissedFlight && isFlying);
   }
 
   /** Resolves when the turn is ready or finished. Only one caller may wait at a time. */
@@ -177,7 +149,8 @@ export class CallOrder {
     turn.state = "sent";
     turn.hasRider = turn.hasMissedFlight = false;
     this.#lastSent = turn;
-    for (const other of turn.earlier) other.hasRider ||= other.state === "sent";
+    for (const other of turn.earlier)
+      other.hasRider ||= other.state === "sent" && turn.waitsFor(other);
     for (const other of turn.later) this.#wake(other);
     this.#advance();
   }
@@ -188,6 +161,12 @@ export class CallOrder {
     this.#head = Math.min(this.#head, turn.position);
     this.#land(turn, "waiting");
     this.#advance();
+  }
+
+  /** Reports that a plain write has succeeded with `leftMs` of its time limit to spare. */
+  reportPace(turn: Turn, roundTripMs: number, leftMs: number): void {
+    if (this.#keepsOrder() !== false) return;
+    for (const other of overlapBurst(turn, roundTripMs, leftMs)) this.#wake(other);
   }
 
   /** Ends one of the turn's calls. Once all have ended, later calls proceed and this does nothing. */
@@ -207,11 +186,11 @@ export class CallOrder {
     const cleared = turn.unclearedWrites === 0 ? [turn] : [];
     for (const one of cleared) {
       one.state = "cleared";
-      one.earlier.length = 0;
-      this.#aside.delete(one);
+      for (const other of one.earlier.splice(0)) one.unfollow(other);
       for (const lane of [...one.written, ...one.read]) this.#lanes.leave(lane, one);
-      for (const other of one.later.splice(0)) {
-        const isLast = areWrites(one, other) && --other.unclearedWrites === 0;
+      for (const other of one.later) {
+        other.unfollow(one);
+        const isLast = !one.isRead && other.unclearedWrites === 0;
         if (isLast && other.state === "finished") cleared.push(other);
         else this.#wake(other);
       }
@@ -223,44 +202,39 @@ export class CallOrder {
   delay({ written, delays }: Turn, cause: Delay): () => void {
     const add = (step: number) => {
       delays[cause] += step;
+      if (cause === "function") this.#functions.running += step;
       for (const lane of written) lane.delays[cause] += step;
     };
+    if (cause === "function") this.#functions.startedAt = this.position;
     add(1);
     return () => add(-1);
   }
 
-  /** Lets the line pass a turn and those that wait for it, until the returned function is called. */
-  stall(turn: Turn): () => void {
-    this.#indexLone();
-    const turns = turn.state === "cleared" ? [] : [turn];
-    this.#stalls++;
-    for (const one of turns) {
-      if (one !== turn && this.#aside.has(one)) continue;
-      if (one.state !== "cleared") this.#aside.add(one);
-      for (const other of one.later) turns.push(other);
+  /** Stalls a turn and those that wait for it, until the returned function is called. */
+  stall(turn: Turn, kind: Stall): () => void {
+    const stalled = turn.countStall(kind, 1);
+    const passed = new Map<Turn, Set<Turn>>();
+    for (const one of stalled)
+      for (const read of one.later)
+        if (read.isRead && passesCode(read, one, read.passesUpTo))
+          passed.set(read, (passed.get(read) ?? new Set<Turn>()).add(one));
+    for (const [read, others] of passed) {
+      read.followOrPass(others, (other) => passesCode(read, other, read.passesUpTo));
+      this.#wake(read);
     }
-    for (const one of turns) this.#wake(one);
     this.#advance();
-    return () => {
-      if (--this.#stalls > 0) return;
-      for (const one of this.#aside) this.#head = Math.min(this.#head, one.position);
-      this.#aside.clear();
-      this.#advance();
-    };
+    return () => void turn.countStall(kind, -1);
   }
 
   #joinLanes(turn: Turn): void {
     const { reads = [], writes = [] } = turn.access;
-    turn.earlier = this.#conflictsOf(turn.access);
+    if (this.#functions.running > 0) turn.passesUpTo = this.#functions.startedAt;
+    const conflicts = this.#conflictsOf(turn.access);
+    turn.followOrPass(conflicts, (other) => passesCode(turn, other, turn.position));
+    for (const other of turn.earlier) other.hasLaterWrite ||= writes.length > 0;
     for (const keys of writes) turn.written.push(this.#lanes.join(keys));
     // A range can take long to read, so its reader does not delay later writes.
     for (const keys of reads) if (!keys.rangeEnd?.length) turn.read.push(this.#lanes.join(keys));
-    for (const other of turn.earlier) {
-      other.later.push(turn);
-      other.hasLaterWrite ||= writes.length > 0;
-      if (areWrites(turn, other)) turn.unclearedWrites++;
-      if (this.#aside.has(other)) this.#aside.add(turn);
-    }
     for (const lane of turn.read) lane.reads.add(turn);
     for (const lane of turn.written) {
       if (lane.reads.size > 0) lane.reads.clear();
@@ -280,7 +254,7 @@ export class CallOrder {
       for (const cause of causes) lane.delays[cause] += turn.delays[cause];
   }
 
-  #conflictsOf({ kind, reads = [], writes = [], heldSince, followsChecks }: Access): Turn[] {
+  #conflictsOf({ kind, reads = [], writes = [], heldSince, followsChecks }: Access): Set<Turn> {
     const found = new Set<Turn | undefined>();
     for (const lane of writes.flatMap((keys) => this.#lanes.overlapping(keys))) {
       found.add(lane.lastWrite);
@@ -297,12 +271,14 @@ export class CallOrder {
       // A release may pass the last updates, but not a plain write that waits among them.
       else if (Number(lastPlainWrite?.position) > Number(heldSince)) found.add(lastPlainWrite);
     }
-    return [...found].filter((turn) => turn !== undefined);
+    found.delete(undefined);
+    return found as Set<Turn>;
   }
 
   /** Reports whether `turn` may be sent although `other` precedes it in a lane. */
-  #mayPass({ access }: Turn, other: Turn): boolean {
-    if (other.state === "cleared") return true;
+  #mayPass(turn: Turn, other: Turn): boolean {
+    const { access } = turn;
+    if (!turn.waitsFor(other)) return true;
     if (other.access.kind === "read") return other.read.some(isBusy);
     if (access.kind === "read") return isOnSilentMember(other);
     const isRelease = access.heldSince !== undefined;
@@ -323,8 +299,9 @@ export class CallOrder {
   /** Moves the head to the first unsent write, and wakes the writes that the line no longer holds. */
   #advance(): void {
     const line = this.#line;
-    const isNext = (turn?: Turn) => turn?.state === "waiting" && !this.#aside.has(turn);
-    while (this.#head <= this.position && !isNext(line.get(this.#head))) this.#head++;
+    const isNext = (turn?: Turn) => turn?.state === "waiting" && !turn.isAside;
+    while (this.#head <= this.position && !isNext(line.get(this.#head)))
+      this.#wake(line.get(this.#head++));
     const wasKept = this.#keepsLine;
     this.#keepsLine = this.#keepsOrder() !== false;
     if (wasKept && !this.#keepsLine) for (const turn of line.values()) this.#wake(turn);
@@ -350,15 +327,21 @@ export class CallOrder {
       lane.isBusy = lane.writes > (lane.isBusy ? 0 : maxQuietWrites);
       if (step > 0) lane.writtenAt = this.position;
     }
-    if (step > 0 && turn.access.kind !== "read") this.lastWrite = this.position;
     this.#calls += step;
     turn.calls += step;
     return turn.calls;
   }
 }
 
-function areWrites(one: Turn, other: Turn): boolean {
-  return one.access.kind !== "read" && other.access.kind !== "read";
+/**
+ * Reports whether `turn` passes `other`, because that waits for code which may have called `turn`. For
+ * functions, this applies only to the turns up to `maxPosition`. A release passes no plain write.
+ */
+function passesCode({ access }: Turn, other: Turn, maxPosition: number): boolean {
+  const passesFunction = other.stalls.function > 0 && other.position <= maxPosition;
+  if (access.heldSince !== undefined) return passesFunction && other.access.kind === "update";
+  const passesSchema = other.stalls.schema > 0 && !access.followsChecks;
+  return access.kind === "read" && (passesFunction || passesSchema);
 }
 
 function isBusy(lane: Lane<Turn>): boolean {

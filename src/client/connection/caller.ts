@@ -23,9 +23,10 @@ import {
   timedOut,
   toPortalError,
 } from "../errors.ts";
-import { type Access, CallOrder, type Turn } from "./call-order.ts";
+import { CallOrder } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
+import type { Access, Stall, Turn } from "./turn.ts";
 
 /** How often and how soon the client repeats a call that failed with UNAVAILABLE. */
 export interface RetryOptions {
@@ -77,11 +78,6 @@ const staleTokenMessages: ReadonlySet<string> = new Set([
   EtcdErrors.userEmpty.message,
 ]);
 
-/**
- * How long an update's function or a schema can delay the writes of other keys. The time is sliced, so
- * that a blocked event loop uses up only a part of it.
- */
-const lineHold = { slices: 10, sliceMs: 50 };
 const loginGraceMs = 50;
 /** Time that is reserved before the deadline for the last attempt. */
 const lastAttemptMs = 50;
@@ -187,7 +183,7 @@ export class Caller {
           const rpc = this.#rpcOptions(signal, deadlineMs, token);
           const response = await this.#send(call, rpc, repeatable, turn);
           this.#outage = undefined;
-          if (turn?.access.kind === "write") this.order.finish(turn);
+          if (turn?.access.kind === "write") this.#finishWrite(turn, rpc, deadlineMs);
           return response;
         }
       } catch (failure) {
@@ -228,7 +224,8 @@ export class Caller {
     if (failover === undefined) return call(rpc);
     const ends: (() => void)[] = [];
     const shouldResend = () => {
-      if (turn && !repeatable) ends.push(this.order.delay(turn, "member"), this.order.stall(turn));
+      if (turn && !repeatable)
+        ends.push(this.order.delay(turn, "member"), this.order.stall(turn, "line"));
       return repeatable;
     };
     const patienceMs = patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY);
@@ -236,12 +233,29 @@ export class Caller {
     return response.finally(() => ends.map((end) => end()));
   }
 
-  /** Stalls a turn that waits for application code, unless the returned function is called soon. */
-  stallIfSlow(turn: Turn, slices = lineHold.slices): () => void {
-    const next = () => (slices > 1 ? this.stallIfSlow(turn, slices - 1) : this.order.stall(turn));
-    const timer = this.clock.setTimer(lineHold.sliceMs, () => (end = next()));
-    let end = () => timer.cancel();
-    return () => end();
+  #finishWrite(turn: Turn, { timeoutMs }: RpcCallOptions, deadlineMs: number): void {
+    if (turn.later.size > 0 && timeoutMs !== undefined) {
+      const leftMs = deadlineMs - this.clock.now();
+      this.order.reportPace(turn, timeoutMs - leftMs, leftMs);
+    }
+    this.order.finish(turn);
+  }
+
+  /**
+   * Stalls a turn until the returned function is called, once its application code has let the event
+   * loop run. Code that returns a promise without waiting for anything thus keeps its place. The
+   * function returns true if the code has waited.
+   */
+  stallWhileWaiting(turn: Turn, ...kinds: Stall[]): () => boolean {
+    let ends: (() => void)[] = [];
+    const timer = this.clock.setTimer(0, () => {
+      ends = kinds.map((kind) => this.order.stall(turn, kind));
+    });
+    return () => {
+      timer.cancel();
+      for (const end of ends) end();
+      return ends.length > 0;
+    };
   }
 
   waitForTurn(turn: Turn, limits: Limits): Promise<void> {

@@ -69,6 +69,8 @@ export class Lane<Turn> {
   turns = 0;
   writes = 0;
   isBusy = false;
+  /** The consecutive replies at whose pace the backlog would be late. See `overlapBurst`. */
+  lateReplies = 0;
 
   constructor(start: string, end: string | undefined) {
     this.start = start;

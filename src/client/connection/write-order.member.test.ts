@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { Portal } from "../../portal.ts";
@@ -116,14 +117,35 @@ test("a slow function holds up only its key, and the other writes keep their ord
   expect((await removal).deleted).toBe(1);
 });
 
-test("a blocked event loop does not make a function count as slow", async () => {
+test("an async function or schema that waits for nothing keeps the order across keys", async () => {
   const client = connect();
-  const blocked = async () => {
-    await sleep(1);
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
-    return sleep(5, "1");
-  };
-  await expectInOrder([client.update("k", blocked), client.put("k", "2"), client.put("x", "1")]);
+  const view = client.typed(
+    "t/",
+    z.number().refine(async () => true),
+  );
+  await expectInOrder([
+    client.update("k", async () => "1"),
+    client.put("k", "2"),
+    view.put("a", 1),
+    client.put("x", "1"),
+  ]);
+});
+
+test("a write that has waited for its schema still follows the earlier writes", async () => {
+  const checked = withResolvers();
+  let isRefusing = true;
+  const client = connect(
+    (put) => (request, options) =>
+      isRefusing && request.value?.length === 0 ? Promise.reject(refusal()) : put(request, options),
+  );
+  const view = client.typed(
+    "t/",
+    z.number().refine(() => sleep(5, true).finally(checked.resolve)),
+  );
+  const calls = [client.put("first", ""), view.put("a", 1)];
+  await checked.promise.then(() => sleep(50));
+  isRefusing = false;
+  await expectInOrder(calls);
 });
 
 test("writes that were called while the server was down keep their order", async () => {

@@ -8,7 +8,7 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { lookUpChoice } from "../call-options.ts";
-import { isInterim } from "./interim-revisions.ts";
+import { isFractional } from "./compat/fractional-revisions.ts";
 import { type KeySelector, toWireRange } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
 
@@ -75,10 +75,13 @@ export const compare = {
 
 type Counter = "version" | "createRevision" | "modRevision";
 
-/** An interim revision equals nothing. It is otherwise rounded down, so that `< revision + 1` fails too. */
+/** A fractional revision equals nothing. It is otherwise rounded down, so that `< revision + 1` fails too. */
 function numeric(selector: KeySelector, relation: Relation, $case: Counter, given: number) {
   const whole = relation === "<" || relation === ">" ? Math.floor(Number(given)) : -1;
-  return comparison(selector, relation, { $case, value: BigInt(isInterim(given) ? whole : given) });
+  return comparison(selector, relation, {
+    $case,
+    value: BigInt(isFractional(given) ? whole : given),
+  });
 }
 
 function comparison(

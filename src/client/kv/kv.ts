@@ -6,11 +6,11 @@ import { withoutIndex } from "../../base/options/ttl.ts";
 import type { DeepPartial, RangeRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
-import type { Access, Turn } from "../connection/call-order.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
+import type { Access, Turn } from "../connection/turn.ts";
 import { hasReason, invalidArgument } from "../errors.ts";
 import { compare } from "./compare.ts";
-import { revisionKind, toWhole } from "./interim-revisions.ts";
+import { revisionKind, toWhole } from "./compat/fractional-revisions.ts";
 import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -142,7 +142,7 @@ export class Kv {
     // Reads keep passing while the put waits for earlier ones, whose schemas may read its key.
     using _ = { [Symbol.dispose]: caller.order.delay(turn, "schema") };
     const checked = caller.waitFor("the schema", remaining(), check);
-    const value = await checked.finally(caller.stallIfSlow(turn));
+    const value = await checked.finally(caller.stallWhileWaiting(turn, "schema", "line"));
     await caller.waitForTurn(turn, remaining());
     return toBytes(value);
   }

@@ -9,7 +9,7 @@ import {
   lookUpChoice,
   wholeNumber,
 } from "../call-options.ts";
-import { revisionKind, toWhole } from "./interim-revisions.ts";
+import { revisionKind, toWhole } from "./compat/fractional-revisions.ts";
 import { rangeAdvice, type WireRange } from "./key-range.ts";
 
 /** Selects the state that a read sees. By default, a read is linearizable. */

@@ -25,8 +25,8 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { toText } from "../bytes.ts";
 import { type CallOptions, callRules } from "../call-options.ts";
-import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
+import type { Turn } from "../connection/turn.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, toPortalError } from "../errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";

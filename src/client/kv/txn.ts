@@ -13,9 +13,9 @@ import type {
   TxnResponse,
 } from "../../wire/generated/rpc.ts";
 import { type CallOptions, callRules } from "../call-options.ts";
-import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
 import type { Keys } from "../connection/lanes.ts";
+import type { Turn } from "../connection/turn.ts";
 import { invalidArgument } from "../errors.ts";
 import type { Comparison } from "./compare.ts";
 import type { Keyspace } from "./keyspace.ts";

@@ -55,36 +55,62 @@ describeStores("combined/", (store) => {
     expect((await calls[2])?.changed).toBe(false);
   });
 
-  test("a replaced result passes no guard, and the stored one passes all", async () => {
+  test("a replaced pair passes no guard, and the stored one passes all", async () => {
     const { client } = store;
     const results = await Promise.all(times(3, () => client.update("n", increment)));
     expect((await client.get("n"))?.version).toBe(1);
-    const passes = async ({ current, revision }: (typeof results)[0]) => {
+    const passes = async ({ current }: (typeof results)[0]) => {
       const guards = [
-        compare.modRevision("n", "=", revision),
         compare.modRevision("n", "=", Number(current?.modRevision)),
-        compare.modRevision("n", "<", revision + 1),
+        compare.modRevision("n", "<", Number(current?.modRevision) + 1),
         compare.version("n", "=", Number(current?.version)),
       ];
       const all = await Promise.all(guards.map((guard) => client.txn().when(guard).commit()));
       return all.filter(({ succeeded }) => succeeded).length;
     };
-    expect(await Promise.all(results.map(passes))).toEqual([0, 0, 4]);
+    expect(await Promise.all(results.map(passes))).toEqual([0, 0, 3]);
     await client.delete("n");
     const guard = compare.version("n", "=", Number(results[0]?.current?.version));
     expect((await client.txn().when(guard).do(op.put("n", "x")).commit()).succeeded).toBe(false);
   });
 
-  test("the revision of a replaced result sorts, and leads reads and watches to the shared write", async () => {
+  test("a replaced result leads reads and watches to the shared write", async () => {
     const { client } = store;
     await using live = await client.live("");
     const update = () => client.update("n", increment);
-    const [{ revision }, second, third] = await Promise.all([update(), update(), update()]);
-    expect(revision < second.revision && second.revision < third.revision).toBe(true);
+    const [{ revision, current }, second, third] = await Promise.all([
+      update(),
+      update(),
+      update(),
+    ]);
+    expect([second.revision, third.revision]).toEqual([revision, revision]);
     expect([await live.reaches(revision), live.get("n")]).toEqual([true, "3"]);
     expect(await client.get("n", { revision })).toMatchObject({ modRevision: third.revision });
-    await using watcher = client.watch("n", { startRevision: revision + 1 });
+    await using watcher = client.watch("n", { startRevision: Number(current?.modRevision) + 1 });
     expect((await watcher[Symbol.asyncIterator]().next()).value?.kv.text).toBe("3");
+  });
+
+  test("combined updates receive and return plain objects with whole numbers", async () => {
+    const { client } = store;
+    await client.put("n", "0");
+    const combined = await Promise.all(times(3, () => client.update("n", increment)));
+    const { revision } = await client.getAll("n");
+    expect(structuredClone(combined)).toMatchObject([
+      { revision, current: { modRevision: revision - 1, version: 1 } },
+      { revision, current: { modRevision: revision - 1, version: 1 } },
+      { revision, current: { modRevision: revision, version: 2 } },
+    ]);
+    const cloning = (kv?: KeyValue) => `${BigInt(Number(structuredClone(kv)?.version))}`;
+    expect(await outcomes(times(3, () => client.update("n", cloning)))).toEqual(["2", "3", "4"]);
+  });
+
+  test("a fractional revision that a program has kept from 0.5.0 keeps its meaning", async () => {
+    const { client } = store;
+    await client.put("n", "before");
+    const revision = (await client.put("n", "shared")).revision - 1 / 2_048;
+    expect((await client.get("n", { revision }))?.text).toBe("shared");
+    const guarded = client.txn().when(compare.modRevision("n", "=", revision));
+    expect((await guarded.commit()).succeeded).toBe(false);
   });
 
   test("a function that reads the version receives a stored pair", async () => {

@@ -6,6 +6,10 @@
 // the state that the function saw. An update that the others could notice is left to the next round,
 // with its outcome if it has one. For example, its function is slow, or it needs a revision.
 //
+// Slow functions that change nothing need not take turns. Once one has left its keys as they were, the
+// updates that wait only for those keys start their functions early. The outcomes are still used in
+// order, and only if the keys are the same by then.
+//
 // Invariant: a change is sent only while all the callers whose changes it includes are still waiting.
 //
 // After a conflict, the next round starts from the state that the failed write returned. It takes one
@@ -14,9 +18,9 @@
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status } from "../../base/status.ts";
 import { delay } from "../../io/time/delay.ts";
-import type { Turn } from "../connection/call-order.ts";
+import type { Turn } from "../connection/turn.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, PortalError } from "../errors.ts";
-import { isInterim, maxCombined } from "./interim-revisions.ts";
+import { hasInterim } from "./interim-pair.ts";
 import {
   namesOf,
   type Pairs,
@@ -44,6 +48,8 @@ export interface UpdateBatchDependencies extends TxnDependencies, SwapDependenci
 /** The state of the keys, and the calls that were made before it was read. */
 type Snapshot = Required<SwapResult> & { readonly covered: ReadonlySet<UpdateCall> };
 
+/** The most updates in one write. */
+const maxCombined = 1_024;
 /** After this time, a round starts no further function. */
 const maxChainMs = 100;
 /** How long a function can delay the later calls on its keys. */
@@ -98,9 +104,8 @@ export class UpdateBatch implements Place {
     const { order } = this.#dependencies.caller;
     // A guess covers no call, so a transaction confirms it even if nothing changes.
     let known: Snapshot | undefined;
-    if (!order.isReady(this.turn)) await order.whenReady(this.turn);
-    else if (guess?.every((pair) => !isInterim(pair?.modRevision)))
-      known = { found: guess, revision: 0, covered: new Set() };
+    if (!order.isReady(this.turn)) await this.#waitForTurn();
+    else if (guess) known = { found: guess, revision: 0, covered: new Set() };
     while (this.#calls.size > 0) {
       if (this.#round.signal.aborted) this.#round = new AbortController();
       const due = this.#first(maxCombined);
@@ -116,6 +121,47 @@ export class UpdateBatch implements Place {
         this.#fail(chain?.links.map(({ call }) => call) ?? due, writersOf(chain?.links), error);
       }
     }
+  }
+
+  async #waitForTurn(): Promise<void> {
+    const { turn } = this;
+    const startEarly = async () => {
+      const calls = this.#first(maxCombined).filter((call) => call.mayRunEarly);
+      if (calls.length === 0) return;
+      turn.startEarly = () => {};
+      // If the read fails, the functions wait for their turn.
+      const snapshot = await this.#read(calls).catch(() => undefined);
+      if (!turn.startEarly) return;
+      turn.startEarly = startEarly;
+      if (snapshot) this.#runEarly(calls, snapshot.found);
+    };
+    turn.startEarly = startEarly;
+    await this.#dependencies.caller.order.whenReady(turn);
+    turn.startEarly = undefined;
+  }
+
+  #runEarly(calls: readonly UpdateCall[], stored: Pairs): void {
+    for (const call of calls) if (call.place === this) call.runEarly(stored, this.turn);
+  }
+
+  /** Starts the later functions whose input neither the chain nor a plain write is about to change. */
+  #startLaterFunctions({ stored, last, links }: UpdateChain): void {
+    if (last.pairs === stored) {
+      const linked = new Set(links.map(({ call }) => call));
+      this.#runEarly(
+        this.#first(maxCombined).filter((call) => !linked.has(call)),
+        stored,
+      );
+    }
+    const changed = this.turn.written.filter((_, at) => last.pairs[at] !== stored[at]);
+    const turns = new Set([this.turn]);
+    for (const { later } of turns)
+      for (const turn of later) {
+        if (!turn.startEarly || turn.written.some((lane) => changed.includes(lane))) continue;
+        const writes = turn.earlier.filter((other) => !other.isRead && turn.waitsFor(other));
+        if (writes.every((other) => turns.has(other))) turns.add(turn);
+      }
+    for (const turn of turns) turn.startEarly?.();
   }
 
   #first(count: number): UpdateCall[] {
@@ -147,12 +193,16 @@ export class UpdateBatch implements Place {
         const timeoutMs = links[0] ? spareMs : Math.min(maxHoldMs, call.timeoutMs / 3);
         await caller.waitFor("the function", { timeoutMs }, () => attempt?.ended).catch(() => {});
         if (!attempt.outcome && links.length > 0) return;
-        if (!attempt.outcome) call.leave();
+        if (!attempt.outcome && call.place === this) {
+          this.#startLaterFunctions(chain);
+          call.leave();
+        }
         attempt = this.#attemptOf(call, pairs);
       }
       if (!attempt?.outcome) continue;
       if (attempt.needsStored || !chain.add(call, attempt.outcome)) return;
       call.attempt = undefined;
+      if (attempt.hasWaited && !attempt.isEarly) this.#startLaterFunctions(chain);
       if (chain.last.pairs === chain.stored && covered.has(call))
         deliver(links.pop() as Link, { current: pairs, revision });
       if (!chain.isOpen || clock.now() > startMs + maxChainMs) return;
@@ -163,14 +213,12 @@ export class UpdateBatch implements Place {
   #attemptOf(call: UpdateCall, pairs: Pairs): UpdateCall["attempt"] {
     const { attempt } = call;
     if (call.place !== this) return undefined;
-    if (attempt && (!attempt.outcome || attempt.input === pairs)) return attempt;
-    const isSpeculative = attempt?.input.some((kv) => isInterim(kv?.modRevision));
-    if (attempt && !attempt.needsStored && !isSpeculative) {
-      if (attempt.input.every((kv, at) => kv?.modRevision === pairs[at]?.modRevision))
-        return attempt;
-      if (!this.#countConflict(call)) return undefined;
-    }
     call.formerLeases = pairs.map((pair, at) => pair?.lease ?? call.formerLeases[at]);
+    if (attempt) {
+      if (!attempt.outcome || attempt.input === pairs || call.hasRunOn(pairs)) return attempt;
+      const isSpeculative = attempt.isEarly || attempt.needsStored || hasInterim(attempt.input);
+      if (!isSpeculative && !this.#countConflict(call)) return undefined;
+    }
     const started = call.run(pairs, this.turn);
     return call.place === this ? started : undefined;
   }

@@ -7,11 +7,10 @@
 
 import { listenForAbort } from "../../base/async/abort.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
-import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
+import type { Turn } from "../connection/turn.ts";
 import { cancelled } from "../errors.ts";
-import { isInterim } from "./interim-revisions.ts";
-import { KeyValue } from "./key-value.ts";
+import { copyForFunction, hasInterim } from "./interim-pair.ts";
 import type { Pairs } from "./swap.ts";
 import type { Expiry } from "./ttl-leases.ts";
 
@@ -50,9 +49,14 @@ interface Attempt {
   ended?: Promise<void>;
   /** True if the function has read a field that its interim input does not have yet. */
   needsStored?: boolean;
+  /** True if the function started before its turn, so that a stale input is not a conflict. */
+  isEarly?: boolean;
+  /** True if the function has let the event loop run. */
+  hasWaited?: boolean;
 }
 
-const assignedFields = new Set<unknown>(["createRevision", "modRevision", "version", "lease"]);
+/** Bounds the work that is wasted if the keys keep changing before the call's turn. */
+const maxEarlyRuns = 4;
 
 export class UpdateCall {
   readonly request: UpdateRequest;
@@ -67,6 +71,7 @@ export class UpdateCall {
   /** The error with which the caller stopped waiting during a write. */
   failure: Error | undefined;
   readonly #caller: Caller;
+  #earlyRuns = 0;
   #stopWatching: (() => void) | undefined;
   /** Ends the hold of a function that is waiting. */
   #endHold: (() => void) | undefined;
@@ -106,25 +111,52 @@ export class UpdateCall {
     place?.remove(this);
   }
 
+  /** Runs of one function never overlap, and its last permitted attempt is kept for its turn. */
+  get mayRunEarly(): boolean {
+    const isRunning = this.attempt && !this.attempt.outcome;
+    const spareRuns = Math.min(maxEarlyRuns, this.request.maxAttempts - this.conflicts - 1);
+    return !isRunning && this.#earlyRuns < spareRuns;
+  }
+
+  /** Starts the function before its turn, unless it has already run on these stored pairs. */
+  runEarly(input: Pairs, turn: Turn): void {
+    if (!this.mayRunEarly || this.hasRunOn(input)) return;
+    this.#earlyRuns++;
+    this.run(input, turn).isEarly = true;
+  }
+
+  /** Reports whether the latest run has received the same stored pairs. */
+  hasRunOn(pairs: Pairs): boolean {
+    const { attempt } = this;
+    if (!attempt || attempt.needsStored || hasInterim(attempt.input) || hasInterim(pairs))
+      return false;
+    return attempt.input.every((kv, at) => kv?.modRevision === pairs[at]?.modRevision);
+  }
+
   /** Starts the function. A synchronous one has its outcome at once. */
   run(input: Pairs, turn: Turn): Attempt {
     const { order } = this.#caller;
     const attempt: Attempt = { input };
     this.attempt = attempt;
-    const [calls, { lastWrite }] = [turn.calls, order];
     // The function's own reads must pass from its first line on.
     const resume = order.delay(turn, "function");
-    const outcome = outcomeOf(() => this.request.run(input.map((kv) => kv && copyOf(kv, attempt))));
+    const copies = input.map((kv) => kv && copyForFunction(kv, attempt));
+    const [outcome, ownWrites] = order.collectWrites(() =>
+      outcomeOf(() => this.request.run(copies)),
+    );
     if (!(outcome instanceof Promise)) {
       resume();
       return Object.assign(attempt, { outcome });
     }
-    const endStall = this.#caller.stallIfSlow(turn);
+    const endStall = order.stall(turn, "function");
+    const endWait = this.#caller.stallWhileWaiting(turn, "line");
     attempt.ended = new Promise((resolve) => {
       this.#endHold = () => {
         this.#endHold = undefined;
         resume();
-        endStall();
+        attempt.hasWaited = endWait();
+        // The next function may start first, which saves two passes over the waiting turns.
+        process.nextTick(endStall);
         resolve();
       };
     });
@@ -133,10 +165,12 @@ export class UpdateCall {
       this.#endHold?.();
       if (!this.place && this.#stopWatching) this.#enqueue();
     });
-    // A write that was called before the first `await` is certainly the function's own.
-    const waitsForItself =
-      order.lastWrite > lastWrite && (turn.hasLaterWrite || turn.calls > calls);
-    if (waitsForItself || !this.place) this.leave();
+    // A write that was called before the first `await` is certainly the function's own. If it waits for
+    // another function, that one may in turn wait for a later write of these keys.
+    const mayWaitForItself = ownWrites.some(
+      (write) => write === turn || (write.stalls.function > 0 && turn.hasLaterWrite),
+    );
+    if (mayWaitForItself || !this.place) this.leave();
     return attempt;
   }
 
@@ -157,18 +191,4 @@ function outcomeOf(run: () => Changes | Promise<Changes>): Outcome | Promise<Out
   } catch (error) {
     return { error };
   }
-}
-
-/** A function may change its value in place, which must not affect the result of another. */
-function copyOf(pair: KeyValue, attempt: Attempt): KeyValue {
-  const { createRevision, modRevision, version, lease } = pair;
-  const [key, value] = [Buffer.from(pair.key), Buffer.from(pair.value)];
-  const kv = new KeyValue({ key, createRevision, modRevision, version, value, lease });
-  if (!isInterim(modRevision)) return kv;
-  return new Proxy(kv, {
-    get(target, name) {
-      attempt.needsStored ||= assignedFields.has(name);
-      return Reflect.get(target, name);
-    },
-  });
 }

@@ -1,6 +1,10 @@
 // Computes the states that the updates of one write pass through, and each caller's result.
+//
+// A value that a later update of the write replaces is never stored, so a save that it guards must be
+// refused. Its `modRevision` and `version` are therefore those just below the write's, which the key has
+// left behind. A version of 0 would match the key once it is deleted, so -1 takes its place.
 
-import { fractionOf, isInterim } from "./interim-revisions.ts";
+import { InterimPair } from "./interim-pair.ts";
 import { KeyValue } from "./key-value.ts";
 import type { Pairs } from "./swap.ts";
 import type { Attachment, Outcome, UpdateCall } from "./update-call.ts";
@@ -9,8 +13,6 @@ import type { Attachment, Outcome, UpdateCall } from "./update-call.ts";
 export interface State {
   readonly pairs: Pairs;
   readonly leases: readonly Attachment[];
-  /** The fraction of the last update that changed a key, or 0. */
-  readonly fraction: number;
 }
 
 /** An update's part in a write. */
@@ -36,7 +38,7 @@ export class UpdateChain {
     this.#keys = keys;
     this.#revision = revision;
     this.stored = stored;
-    this.last = { pairs: stored, leases: [], fraction: 0 };
+    this.last = { pairs: stored, leases: [] };
   }
 
   /** A deletion ends the chain, because a key that is created again needs a new `createRevision`. */
@@ -50,40 +52,40 @@ export class UpdateChain {
     const changes = "changes" in outcome ? outcome.changes : [];
     if (changes.some((value, at) => value !== undefined && !this.#mayReplace(at, value)))
       return false;
-    const [own, leases] = [fractionOf(this.links.length), [...last.leases]];
+    const leases = [...last.leases];
     const { expiry, initialExpiry, keepsLease } = call.request;
     const pairs = this.#keys.map((key, at) => {
       const [pair, value] = [last.pairs[at], changes[at]];
       if (!value) return value === null ? undefined : pair;
       if (!(pair?.lease && keepsLease?.(pair.value, value)))
         leases[at] = expiry ?? (pair ? leases[at] : (initialExpiry ?? call.formerLeases[at] ?? 0n));
-      const modRevision = this.#revision + own;
+      const modRevision = this.#revision + 1;
       const { createRevision = modRevision, lease = 0n } = stored[at] ?? {};
-      const version = (stored[at]?.version ?? 0) + own;
-      return new KeyValue({ key, value, createRevision, modRevision, version, lease });
+      const version = (stored[at]?.version ?? 0) + 1;
+      return new InterimPair({ key, value, createRevision, modRevision, version, lease });
     });
     const changed = pairs.some((pair, at) => pair !== last.pairs[at]);
-    if (changed) this.last = { pairs, leases, fraction: own };
-    this.links.push({ call, outcome, changed, pairs, leases, fraction: this.last.fraction });
+    if (changed) this.last = { pairs, leases };
+    this.links.push({ call, outcome, changed, pairs: this.last.pairs, leases });
     return true;
   }
 
   /** Returns a state as its caller sees it, after the write at `revision`. */
   resultOf(state: State, revision: number, idOf: (lease: Attachment) => bigint | undefined) {
     const current = state.pairs.map((pair, at) => {
-      if (!pair || !isInterim(pair.modRevision)) return pair;
-      const step = pair === this.last.pairs[at] ? 1 : pair.modRevision % 1;
+      if (!(pair instanceof InterimPair)) return pair;
+      const isStored = pair === this.last.pairs[at];
       return new KeyValue({
         key: pair.key,
         value: pair.value,
         createRevision: this.stored[at]?.createRevision ?? revision,
-        modRevision: revision - 1 + step,
-        version: Math.floor(pair.version) + step,
+        modRevision: isStored ? revision : revision - 1,
+        version: isStored ? pair.version : (this.stored[at]?.version ?? -1),
         lease: idOf(state.leases[at]) ?? pair.lease,
       });
     });
-    const isLast = state.fraction === this.last.fraction;
-    return { current, revision: isLast ? revision : revision - 1 + state.fraction };
+    const precedesWrite = state.pairs === this.stored && this.last.pairs !== this.stored;
+    return { current, revision: precedesWrite ? revision - 1 : revision };
   }
 
   /**

@@ -62,8 +62,8 @@ export interface UpdateResult<Current> {
   /** The state after the update, in the form that its function receives. */
   readonly current: Current;
   /**
-   * The store revision of that state. It has a fraction if a later update of the same write has replaced
-   * the state, and then equals no stored revision.
+   * The store revision that includes this update. A later update of the same write may have replaced the
+   * state at that revision, so guard a save with the pair's `modRevision` instead.
    */
   readonly revision: number;
 }

@@ -22,7 +22,7 @@ import type { Landmark } from "../../wire/watch/store-history.ts";
 import { WatchCursor } from "../../wire/watch/watch-cursor.ts";
 import { clientOptionRules, lookUpChoice } from "../call-options.ts";
 import { ClosedError, PortalError } from "../errors.ts";
-import { revisionKind } from "../kv/interim-revisions.ts";
+import { revisionKind } from "../kv/compat/fractional-revisions.ts";
 import { type KeySelector, rangeAdvice, toWireRange } from "../kv/key-range.ts";
 import type { Keyspace } from "../kv/keyspace.ts";
 import { headerOf } from "../kv/results.ts";

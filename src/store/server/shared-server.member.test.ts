@@ -1,7 +1,9 @@
 import { existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import type { LiveMap } from "../../client/index.ts";
 import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { Portal, type PortalOptions } from "../../portal.ts";
@@ -126,4 +128,18 @@ test("close finishes the writes that were called before it", async () => {
   ];
   await Promise.all([...writes, first.close()]);
   expect((await (await start()).client.get("a"))?.text).toBe("2!");
+});
+
+test("close also finishes a running function's update, and the writes that wait for it", async () => {
+  const { start } = setUp();
+  const first = await start();
+  const started = withResolvers();
+  const slow = first.client.update("a", () => {
+    started.resolve();
+    return sleep(20, "1");
+  });
+  await started.promise;
+  const copy = first.client.updateAll(["a", "b"], ([a]) => [undefined, a?.text]);
+  await Promise.all([slow, copy, first.close()]);
+  expect((await (await start()).client.get("b"))?.text).toBe("1");
 });

@@ -8,6 +8,8 @@ import { root } from "../../../tools/support.mjs";
 export const reruns = {
   "interop:client-on-etcd": onEtcd(1, [
     "src/client/connection/call-order.member.test.ts",
+    "src/client/connection/overlap-burst.member.test.ts",
+    "src/client/kv/update-call.member.test.ts",
     "src/client/kv/update-batch.member.test.ts",
     "src/client/kv/update.member.test.ts",
     "src/client/kv/ttl-leases.member.test.ts",

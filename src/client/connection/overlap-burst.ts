@@ -1,0 +1,64 @@
+// Lets a burst of writes to one key finish in time on a server that reorders requests, such as etcd.
+//
+// There, the key's order costs one round trip for each write. The client pays that for as long as the
+// backlog fits into half of the remaining time. Otherwise it sends the overwrites that will be overwritten
+// again together, and the server applies those in any order. The write that closes the group waits for
+// all of them, and the reads among them wait for the closing write.
+//
+// Invariant: no later call, and no read of this client, finds an older value than in the strict order,
+// provided that one of the two writes after the group succeeds.
+//
+// Skipping the overwritten values would keep the order too, but would acknowledge writes that no watcher
+// sees and that the server might have refused.
+
+import type { Turn } from "./turn.ts";
+
+/** The backlog must be too long at the pace of this many replies in a row, so that a pause does not count. */
+const minLateReplies = 3;
+
+/**
+ * Examines the backlog behind a write that has just succeeded with `leftMs` of its time limit to spare.
+ * Returns the turns that no longer wait for each other.
+ */
+export function overlapBurst(answered: Turn, roundTripMs: number, leftMs: number): Turn[] {
+  const lane = answered.written.find(({ isBusy }) => isBusy);
+  if (!lane) return [];
+  lane.lateReplies = lane.writes * roundTripMs > leftMs / 2 ? lane.lateReplies + 1 : 0;
+  if (lane.lateReplies < minLateReplies) return [];
+  const overwrites = overwritesAfter(answered);
+  const closing = overwrites.filter(({ state }) => state === "waiting").at(-2);
+  if (!closing) return [];
+  const group = overwrites.slice(0, overwrites.indexOf(closing));
+  // A turn that has given up keeps following the previous write, whose end clears it.
+  for (const turn of [...group, closing])
+    for (const other of turn.earlier)
+      if (other.isRead || turn.state === "waiting") turn.unfollow(other);
+  for (const turn of group) {
+    for (const other of turn.later) if (other.isRead) other.follow(closing);
+    closing.follow(turn);
+  }
+  return group;
+}
+
+/** Returns the chain of overwrites behind `first` that all meet on the same keys, and meet no other write. */
+function overwritesAfter(first: Turn): Turn[] {
+  const contended = ({ written }: Turn) => written.filter(({ writes }) => writes > 1);
+  const lanes = contended(first);
+  const chain: Turn[] = [];
+  for (let last = first; ; ) {
+    const [next, another] = [...last.later].filter(({ isRead }) => !isRead);
+    if (another || next?.unclearedWrites !== 1 || !isOverwrite(next)) return chain;
+    const own = contended(next);
+    if (own.length !== lanes.length || !lanes.every((lane) => own.includes(lane))) return chain;
+    const reads = next.earlier.filter((other) => other.isRead && next.waitsFor(other));
+    if (!reads.every(({ read }) => read.some(({ isBusy }) => isBusy))) return chain;
+    chain.push(next);
+    last = next;
+  }
+}
+
+/** Reports whether the state that a write leaves is independent of the state that it finds. */
+function isOverwrite({ access: { kind, reads = [], writes = [] } }: Turn): boolean {
+  const keepsPart = writes.some(({ ignoreValue, ignoreLease }) => ignoreValue || ignoreLease);
+  return kind === "write" && reads.length === 0 && !keepsPart;
+}
