@@ -1,6 +1,7 @@
-// Runs the simulator's random scripts on the current client and on those of 0.3.0 and 0.4.0, against
+// Runs the simulator's random scripts on the current client and on those of the releases, against
 // one real member. The current client must always fit the sequential model. It must also reproduce
-// every detail on which the releases agree, such as revisions and error messages.
+// every detail on which the releases agree, such as revisions and error messages. In concurrent
+// programs, every call that succeeds on a release must succeed.
 //
 // The released code is built from its commits, so the tests are skipped without the git history.
 
@@ -18,6 +19,7 @@ import * as current from "../../sim/client/script/library.ts";
 import {
   awaitingEach,
   clientFamilies,
+  drawConcurrentScript,
   drawScript,
   findMismatch,
   runScript,
@@ -30,6 +32,7 @@ import { patienceMs } from "./releases.mjs";
 const commits = {
   "0.3.0": "6918a8fed81fa56baa1e8ce99c497e14d4864407",
   "0.4.0": "b750f5400f349ea5c2d8bf22799ce6eb66d21e43",
+  "0.5.0": "8705dceb96dd5183628b250779bc91a666c3e06e",
 };
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const require = createRequire(import.meta.url);
@@ -97,15 +100,43 @@ describe.skipIf(!hasHistory)("the current client", () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  async function run(version, script) {
+  async function run(version, script, options) {
     const library = libraries[version];
     const client = new library.Client({
       endpoints: portal.endpoints,
       namespace: "script/",
       timeoutMs: patienceMs,
+      ...options,
     });
     return await runScript(script, library, () => client).finally(() => client.close());
   }
+
+  test.each(seeds)(
+    "completes the concurrent calls that a release completes, for seed %i",
+    async (seed) => {
+      const script = drawConcurrentScript(new Random(seed), 4);
+      const actual = await run("current", script, { timeoutMs: 30_000 });
+      // A release may deadlock until its time limit, so the releases run side by side with a short one.
+      const released = await Promise.all(
+        Object.keys(commits).map(async (version) => {
+          const options = { namespace: `${version}/`, timeoutMs: 1_000 };
+          return { version, outcomes: await run(version, script, options) };
+        }),
+      );
+      const regressions = released.flatMap(({ version, outcomes }) =>
+        script
+          .flat()
+          .flatMap(({ text }, at) =>
+            actual[at]?.error && !outcomes[at]?.error
+              ? `${text} succeeds on ${version}, but fails with: ${actual[at].message}`
+              : [],
+          ),
+      );
+      expect(regressions).toEqual([]);
+      // A deadlock that the limit for slow functions resolves shows here, because it changes the order.
+      expect(findMismatch(script, actual)).toBeUndefined();
+    },
+  );
 
   describe.each([
     ["keys, typed views and recipes", clientFamilies, ["0.3.0", "0.4.0"]],

@@ -6,6 +6,7 @@ import { inspect, isDeepStrictEqual } from "node:util";
 import type { Random } from "../../../src/base/random.ts";
 import type { Client, KeyValue, PortalError } from "../../../src/client/index.ts";
 import { adapterSteps } from "./adapter-steps.ts";
+import { concurrentSteps } from "./concurrent-steps.ts";
 import { kvReads, kvWrites } from "./kv-steps.ts";
 import { recipeSteps } from "./recipe-steps.ts";
 import { type Library, Model, type Step } from "./step.ts";
@@ -43,6 +44,16 @@ export function drawScript(
   return [...script, [readContents]];
 }
 
+/** Draws a script whose async functions read. They also sleep, so the script needs real time. */
+export function drawConcurrentScript(random: Random, batches: number): Script {
+  const script = Array.from({ length: batches }, (_, at) =>
+    Array.from({ length: random.between(2, 24) }, (_, nth) =>
+      random.pick(concurrentSteps)(random, `v${at}.${nth}`),
+    ),
+  );
+  return [...script, [readContents]];
+}
+
 /** Returns the same script without pipelining. */
 export function awaitingEach(script: Script): Script {
   return script.flat().map((step) => [step]);
@@ -57,7 +68,7 @@ export async function runScript(
   library: Library,
   nextClient: () => Client,
 ): Promise<unknown[]> {
-  const { revision } = await nextClient().delete({ prefix: "" });
+  const { revision } = await nextClient().delete({ prefix: "" }, { timeoutMs: 300_000 });
   const outcomes: unknown[] = [];
   for (const batch of script) {
     const client = nextClient();
