@@ -8,16 +8,15 @@ const programs = [
   { command: ["restic", "version"], minVersion: "0.14" },
   { command: ["sqlite3", "-version"], minVersion: "3.37" },
 ];
-const versionPattern = /(\d+)\.(\d+)[.\d]*/;
 
-/** Rejects with an OperationError if restic or sqlite3 is missing or too old. */
+/** Rejects with an OperationError if restic or sqlite3 is missing or too old. An unknown version passes. */
 export async function checkBackupPrograms(run = runProgram): Promise<void> {
   const problems: string[] = [];
   for (const { command, minVersion } of programs) {
     const { exitCode, output } = await run(command, { timeout: 60_000 });
-    const version = exitCode === 0 ? versionPattern.exec(output)?.[0] : undefined;
-    if (version === undefined) problems.push(`${command[0]} is not installed or does not run`);
-    else if (!isAtLeast(version, minVersion))
+    const version = versionIn(output);
+    if (exitCode !== 0) problems.push(`${command[0]} is not installed or does not run`);
+    else if (version !== undefined && !isAtLeast(version, minVersion))
       problems.push(`${command[0]} ${version} is older than ${minVersion}`);
   }
   if (problems.length === 0) return;
@@ -27,11 +26,16 @@ export async function checkBackupPrograms(run = runProgram): Promise<void> {
   );
 }
 
-/** Compares the major and minor numbers of the first version in `text` with `minVersion`. */
-export function isAtLeast(text: string, minVersion: string): boolean {
+/** Finds the line in which restic or sqlite3 states its version. Other lines may have numbers too. */
+export function versionIn(output: string): string | undefined {
+  return /(?<=^restic v?)\d+\.\d[.\d]*|^\d+\.\d[.\d]*(?= \d{4}-|$)/m.exec(output)?.[0];
+}
+
+/** Compares the major and minor numbers of two versions. */
+export function isAtLeast(actual: string, minVersion: string): boolean {
   const rankOf = (version: string) => {
-    const [, major, minor] = versionPattern.exec(version) ?? [];
+    const [major, minor] = version.split(".");
     return Number(major) * 1000 + Number(minor);
   };
-  return rankOf(text) >= rankOf(minVersion);
+  return rankOf(actual) >= rankOf(minVersion);
 }

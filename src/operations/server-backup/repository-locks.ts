@@ -17,12 +17,12 @@
 // The check itself takes no lock, so that servers do not wait for each other every hour.
 
 import { hostname } from "node:os";
-import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import type { ProgramResult } from "../../io/process/run-program.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { probe, type Restic, type ResticOptions } from "./restic.ts";
+import { idLines, jsonObject } from "./restic-output.ts";
 
 /** These are restic's own field names. */
 interface Lock {
@@ -104,14 +104,14 @@ async function readLocks(restic: Restic): Promise<Lock[]> {
   const list = async () => {
     const result = await restic.run(["list", "locks", "--no-lock"], probe);
     if (result.exitCode !== 0) throw restic.failure("write to", result);
-    return result.output.split("\n").filter(Boolean).slice(0, maxLocks);
+    return idLines(result.output).slice(0, maxLocks);
   };
   for (let attempt = 1; ; attempt++) {
     const ids = await list();
     const locks: Lock[] = [];
     for (const id of ids) {
       const { output } = await restic.run(["cat", "lock", id, "--no-lock"], probe);
-      const lock = parseJsonObject(output);
+      const lock = jsonObject(output, "exclusive");
       if (lock) locks.push(lock as unknown as Lock);
     }
     if (locks.length === ids.length || attempt === 2) return locks;

@@ -22,14 +22,8 @@ import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { walkTree } from "../../io/disk/untrusted-tree.ts";
 import { type ProgramResult, runProgram } from "../../io/process/run-program.ts";
 import { runLocked } from "./repository-locks.ts";
-import {
-  causeOf,
-  jsonLines,
-  probe,
-  type RepositoryOptions,
-  Restic,
-  type ResticOptions,
-} from "./restic.ts";
+import { causeOf, probe, type RepositoryOptions, Restic, type ResticOptions } from "./restic.ts";
+import { jsonArray, jsonLines } from "./restic-output.ts";
 
 export type { RepositoryOptions };
 
@@ -123,7 +117,8 @@ export class Repository {
   /** Returns the snapshots, oldest first. */
   async list(): Promise<Snapshot[]> {
     await this.restic.read(["cat", "config"], probe);
-    const snapshots: Snapshot[] = JSON.parse(await this.read(["snapshots", "--json"]));
+    const snapshots = jsonArray<Snapshot>(await this.read(["snapshots", "--json"]));
+    if (!snapshots) throw new OperationError("cannot list the backups: restic has printed no list");
     return snapshots.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
   }
 

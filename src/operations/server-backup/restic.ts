@@ -6,14 +6,15 @@ import { existsSync } from "node:fs";
 import { readFile, readlink } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { isRecord, parseJsonObject } from "../../base/encoding/try-parse-json.ts";
+import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import {
   type ProgramOptions,
   type ProgramResult,
   runProgram,
 } from "../../io/process/run-program.ts";
-import { isAtLeast } from "./backup-programs.ts";
+import { isAtLeast, versionIn } from "./backup-programs.ts";
+import { idLines } from "./restic-output.ts";
 
 export interface RepositoryOptions {
   /** The location as the user wrote it. */
@@ -67,7 +68,7 @@ export class Restic {
 
   async isAtLeast(version: string): Promise<boolean> {
     this.#version ??= this.read(["version"]);
-    return isAtLeast(await this.#version, version);
+    return isAtLeast(versionIn(await this.#version) ?? "", version);
   }
 
   /** Rejects only if the signal is aborted. */
@@ -94,7 +95,7 @@ export class Restic {
 
   /** Lists the ids of the repository's files of one type. */
   async listIds(type: "locks" | "packs" | "snapshots", options?: ResticOptions) {
-    return (await this.read(["list", type], options)).split("\n").filter(Boolean);
+    return idLines(await this.read(["list", type], options));
   }
 
   failure(action: string, result: ProgramResult): OperationError {
@@ -112,11 +113,6 @@ export class Restic {
     const inherited = Object.entries(process.env).filter(([name]) => !/^(RESTIC|AWS)_/.test(name));
     return { ...Object.fromEntries(inherited), ...variables, RESTIC_PASSWORD: key };
   }
-}
-
-/** Returns the objects in output that has one on each line, and skips other lines. */
-export function jsonLines(text: string): Record<string, unknown>[] {
-  return text.split("\n").map(parseJsonObject).filter(isRecord);
 }
 
 /** Chooses the line to show. restic prints retries before its fatal error, and advice after it. */

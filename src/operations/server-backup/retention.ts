@@ -4,6 +4,7 @@
 // would lose its last backup to them, so that one is exempt for as long as the app has data.
 
 import { isDamaged, type Repository, type Snapshot, type Writer, workersIn } from "./repository.ts";
+import { jsonArray } from "./restic-output.ts";
 
 const rules = ["--keep-within=2d", "--keep-daily=14", "--keep-weekly=8", "--keep-monthly=6"];
 /** The size of a command line is limited. The next day continues. */
@@ -21,7 +22,7 @@ export async function thinOut(
   const all = await repository.list();
   const selection = ["--group-by=host", `--tag=${writer.tags}`, ...rules];
   const output = await repository.read(["forget", "--dry-run", "--json", ...selection]);
-  const groups: { remove: Snapshot[] | null }[] = JSON.parse(output || "null") ?? [];
+  const groups = jsonArray<{ remove: Snapshot[] | null }>(output) ?? [];
   const expired = new Set(groups.flatMap(({ remove }) => remove ?? []).map((it) => it.short_id));
   const own = all.filter(({ tags }) => writer.tags.every((tag) => tags?.includes(tag)));
   for (const { short_id } of findLastGood(own, workers)) expired.delete(short_id);

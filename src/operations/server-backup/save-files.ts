@@ -61,7 +61,10 @@ export async function saveFiles(
   if (storeBytes !== undefined) tags.push("store");
   const settings = [...settingsPaths, files.identity].filter(existsSync);
   const workers = Object.fromEntries([...data].map(([name, { entries }]) => [name, entries]));
-  await writeFile(manifestPath(files), JSON.stringify({ workers, settings } satisfies Manifest));
+  await writeFile(
+    manifestPath(files),
+    `${JSON.stringify({ workers, settings } satisfies Manifest)}\n`,
+  );
 
   // Files that no record names are saved too, but are never offered.
   const hasKept = (await disk.statEntry(files.kept))?.isDirectory();

@@ -16,6 +16,7 @@ import { removeTree, statEntry, walkTree, withEntry } from "../../io/disk/untrus
 import { isWithin } from "../../scheduler/shared/kept-data/written-files.ts";
 import { isDatabase } from "./is-database.ts";
 import { type Repository, type Snapshot, timeOf } from "./repository.ts";
+import { jsonObject } from "./restic-output.ts";
 import type { ServerFiles } from "./server-files.ts";
 
 export interface SnapshotSource {
@@ -120,7 +121,9 @@ async function findEntries({ repository, snapshot, files }: SnapshotSource, work
 
 async function readManifest({ repository, snapshot, files }: SnapshotSource) {
   if (!snapshot.tags?.includes("manifest")) return undefined;
-  return JSON.parse(await repository.readFile(snapshot, manifestPath(files))) as Manifest;
+  const manifest = jsonObject(await repository.readFile(snapshot, manifestPath(files)), "workers");
+  if (!manifest) throw new OperationError("cannot read the backup: restic has printed no manifest");
+  return manifest as unknown as Manifest;
 }
 
 /** A download has each directory once, so entries that share one need separate downloads. */

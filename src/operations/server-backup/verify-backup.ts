@@ -28,6 +28,7 @@ import {
 } from "./repository.ts";
 import { awaitLocks } from "./repository-locks.ts";
 import { causeOf, probe } from "./restic.ts";
+import { jsonObject } from "./restic-output.ts";
 
 export interface VerifiedBackup extends SavedSnapshot {
   /** The part of the data that has been read. */
@@ -74,10 +75,17 @@ export async function saveAndVerify(
     if (corrupt.length === 0 && (await findIncomplete(repository, others)).length === 0)
       return { ...saved, position, damaged: marked.length };
   }
-  if (failure) writer.warn(`the backups are damaged, and are being repaired: ${reportOf(failure)}`);
+  if (failure) {
+    // restic may also have been killed because it kept retrying a lost file.
+    const state = hasFoundErrors(failure)
+      ? "are damaged, and are being repaired"
+      : "were not checked, so all their data is being read";
+    writer.warn(`the backups ${state}: ${reportOf(failure)}`);
+  }
   const repaired = await repair(repository, words, writer, saved ?? undefined);
   // Any other failure would be hidden by the damaged snapshots.
   const remaining = repaired.damaged === 0 && (await check(repository, subset, writer));
+  if (remaining && !hasFoundErrors(remaining)) throw repository.restic.failure("check", remaining);
   if (remaining) throw cannotRepair(repository, reportOf(remaining));
   return { ...repaired, position };
 }
@@ -98,7 +106,8 @@ async function nextPosition(repository: Repository, last: CheckPosition | undefi
   if (last && last.part < last.parts) return { part: last.part + 1, parts: last.parts };
   // This fails in a damaged repository.
   const stats = await repository.read(["stats", "--json", "--mode=raw-data"]).catch(() => "{}");
-  const parts = Math.ceil(JSON.parse(stats).total_size / partBytes) || (last?.parts ?? 1);
+  const bytes = Number(jsonObject(stats, "total_size")?.total_size);
+  const parts = Math.ceil(bytes / partBytes) || (last?.parts ?? 1);
   return { part: 1, parts: Math.min(parts, maxParts) };
 }
 
@@ -108,6 +117,11 @@ async function check(repository: Repository, subset: string, writer: Writer) {
   const structure = await repository.checkStructure();
   const result = structure.exitCode === 0 ? await readData(repository, subset) : structure;
   return result.exitCode === 0 ? undefined : result;
+}
+
+/** A check that has crashed or was killed says nothing about the repository. */
+function hasFoundErrors({ exitCode }: ProgramResult): boolean {
+  return exitCode === 1;
 }
 
 /** The cache would hide damage to the files that it has. The check fills it again. */

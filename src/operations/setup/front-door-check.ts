@@ -42,7 +42,7 @@ const minAbortingVersion = "2.7.6";
 /** Returns no warning if Caddy is missing or does not state its version. */
 export async function caddyVersionWarnings(host: Pick<Host, "run">): Promise<string[]> {
   const output = await host.run("caddy", "version").catch(() => "");
-  const version = /^v?(\d+\.\d+\.\d+)/.exec(output)?.[1];
+  const version = /^v?(\d+\.\d+\.\d+)/m.exec(output)?.[1];
   if (!version || version.localeCompare(minAbortingVersion, "en", { numeric: true }) >= 0)
     return [];
   return [
