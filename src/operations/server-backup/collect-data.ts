@@ -2,7 +2,7 @@
 // the place of some. snapshot-data.ts describes the result, and reads it.
 
 import { constants } from "node:fs";
-import { chown, mkdir, open, rename, stat, writeFile } from "node:fs/promises";
+import { chown, mkdir, open, stat, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { withCaseTag } from "../../io/disk/letter-case.ts";
 import { freeBytesIn } from "../../io/disk/no-space.ts";
@@ -21,7 +21,7 @@ import {
 import { hasPlacement } from "../../scheduler/shared/kept-data/place-restored-data.ts";
 import { journalSuffixes } from "../../scheduler/shared/kept-data/written-files.ts";
 import type { DataRecord } from "../../scheduler/shared/model/kept-data.ts";
-import { copyDatabases, type DatabaseCopies } from "./copy-databases.ts";
+import { copyDatabases, type DatabaseCopies, moveCopy } from "./copy-databases.ts";
 import { findOutsideLinks } from "./outside-links.ts";
 import { literalPattern } from "./repository.ts";
 import type { Server } from "./server.ts";
@@ -125,7 +125,7 @@ async function copyReplacement(
   const result = await copyDatabases({ worker, directory: release, only: path }, found, files);
   const to = isFile ? join(target, basename(path)) : target;
   await mkdir(dirname(to), { recursive: true });
-  if (await disk.exists(join(found, path))) await rename(join(found, path), to);
+  if (await disk.exists(join(found, path))) await moveCopy(join(found, path), to);
   else if (isFile)
     await disk.withEntry(release, path, async (entry) => {
       await copyFile(entry, to, replacement.path);

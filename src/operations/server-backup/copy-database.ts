@@ -12,6 +12,8 @@
 // transaction. VACUUM INTO was rejected, because it renumbers pages, which defeats restic's
 // deduplication, and can change rowids.
 //
+// sqlite3 cannot open an encrypted database, so its copy keeps the journal for the app to recover.
+//
 // The app controls these files and can replace any of them with a link. Only programs that run as
 // the app's user therefore read their contents, and root only renames the finished copy.
 
@@ -22,13 +24,15 @@ import { type Owner, readEntry, statEntry } from "../../io/disk/untrusted-tree.t
 import { type ProgramResult, runProgram } from "../../io/process/run-program.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import { journalSuffixes } from "../../scheduler/shared/kept-data/written-files.ts";
 import { maxSuspensionMs } from "../../scheduler/shared/protocols/suspension.ts";
 
 export interface DatabaseCopyOptions {
   readonly source: string;
   readonly mode: number;
   readonly owner: Owner;
-  /** An empty directory of `owner`. The result is the file `copyName` in it. */
+  readonly isEncrypted: boolean;
+  /** An empty directory of `owner`. The result is the file `copyName` in it, with any journal. */
   readonly scratch: string;
 }
 
@@ -55,8 +59,8 @@ export async function copyDatabase(
   options: DatabaseCopyOptions,
   { whileSuspended, onDisturbed }: DatabaseCopyDependencies,
 ): Promise<ProgramResult> {
-  const { source } = options;
-  const isWal = (await readEntry(source, writeVersionOffset + 1)).endsWith("\x02");
+  const { source, isEncrypted } = options;
+  const isWal = !isEncrypted && (await readEntry(source, writeVersionOffset + 1)).endsWith("\x02");
   const isOpenInWal = isWal && (await statEntry(`${source}-wal`)) !== undefined;
   const unlocked = isOpenInWal ? undefined : await copyIfUnchanged(options, copyTimeoutMs);
   if (unlocked) return unlocked;
@@ -68,6 +72,8 @@ export async function copyDatabase(
     onDisturbed("suspension");
     return result;
   }
+  if (isEncrypted)
+    return { exitCode: 1, output: "", errors: "it is encrypted, and changed during every copy" };
   onDisturbed("lock");
   return copyAsReader(options);
 }
@@ -85,7 +91,7 @@ async function copyIfUnchanged(
   const before = await inspect();
   const isUnchanged = async () => stampOf(await inspect()) === stampOf(before);
   await delay(systemClock, tickMs);
-  const [database, journal] = before;
+  const [database, journal, wal] = before;
   // With a journal in memory, nothing on disk could undo half of a transaction.
   if (!database || (!journal && (await isBeingWritten(database)))) return undefined;
   for (const [at, suffix] of suffixes.entries()) {
@@ -96,8 +102,15 @@ async function copyIfUnchanged(
     if (result.exitCode === undefined) return undefined;
     if (result.exitCode !== 0) return (await isUnchanged()) ? result : undefined;
   }
+  const needsRecovery = (journal || wal) && !options.isEncrypted;
   // The first read rolls the journal back. That can depend on a super-journal beside the source.
-  const result = await run([...sqlite, copyName, "PRAGMA schema_version"], options, copyTimeoutMs);
+  const result = needsRecovery
+    ? await run([...sqlite, copyName, "PRAGMA schema_version"], options, copyTimeoutMs)
+    : { exitCode: 0, output: "", errors: "" };
+  // Some journal modes leave the file behind after the recovery.
+  if (needsRecovery)
+    for (const suffix of journalSuffixes)
+      await rm(join(options.scratch, copyName + suffix), { force: true });
   return (await isUnchanged()) ? result : undefined;
 }
 

@@ -5,11 +5,11 @@ import { chown, mkdir, rename, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { freeBytesIn } from "../../io/disk/no-space.ts";
-import { walkTree } from "../../io/disk/untrusted-tree.ts";
+import { statEntry, walkTree } from "../../io/disk/untrusted-tree.ts";
 import { isWithin, journalSuffixes } from "../../scheduler/shared/kept-data/written-files.ts";
 import { checkDatabases } from "./check-databases.ts";
 import { copyDatabase, copyName } from "./copy-database.ts";
-import { isDatabase } from "./is-database.ts";
+import { isDatabase, isEncrypted } from "./is-database.ts";
 import { type ServerFiles, temporaryFolder } from "./server-files.ts";
 import { whileSuspended } from "./suspend-app.ts";
 
@@ -27,7 +27,7 @@ export interface DatabaseCopies {
   readonly replaced: string[];
   /** These databases are saved all the same, because a doubtful backup is better than none. */
   readonly failures: string[];
-  /** Describes how the copies have disturbed the app. */
+  /** Describes how the copies have disturbed the app, and which ones were not checked. */
   readonly notices: string[];
 }
 
@@ -56,19 +56,23 @@ export async function copyDatabases(
       throw new Error(`the disk has no room for a copy of ${source}`);
     const { uid, gid } = await stat(directory);
     await chown(scratch, uid, gid);
+    const hasCipher = await isEncrypted(entry);
     const { exitCode, errors } = await copyDatabase(
-      { source, mode: stats.mode, owner: { uid, gid }, scratch },
+      { source, mode: stats.mode, owner: { uid, gid }, scratch, isEncrypted: hasCipher },
       {
         whileSuspended: (work) => whileSuspended(agentFolder, worker, work),
-        onDisturbed: (method) => copies.notices.push(describeDisturbance(worker, source, method)),
+        onDisturbed: (method) =>
+          copies.notices.push(describeDisturbance(worker, source, method, hasCipher)),
       },
     );
     if (exitCode === 0) {
+      const { damaged, unchecked } = await checkDatabases(scratch, [copyName]);
       // A restore refuses a damaged database, so the backup must not report success.
-      for (const { cause } of await checkDatabases(scratch, [copyName]))
-        copies.failures.push(`${source} is damaged: ${cause}`);
+      for (const { cause } of damaged) copies.failures.push(`${source} is damaged: ${cause}`);
+      for (const { cause } of unchecked)
+        copies.notices.push(`the database ${source} was copied but not checked: ${cause}`);
       await mkdir(dirname(join(target, relative)), { recursive: true });
-      await rename(join(scratch, copyName), join(target, relative));
+      await moveCopy(join(scratch, copyName), join(target, relative));
       copies.replaced.push(...["", ...journalSuffixes].map((suffix) => source + suffix));
     } else copies.failures.push(`${source}: ${errors.slice(0, 500)}`);
     return false;
@@ -76,10 +80,22 @@ export async function copyDatabases(
   return copies;
 }
 
-function describeDisturbance(worker: string, path: string, method: "suspension" | "lock"): string {
+/** Moves the copy of a database with its journal, or a directory of copies. */
+export async function moveCopy(from: string, to: string): Promise<void> {
+  await rename(from, to);
+  for (const suffix of journalSuffixes)
+    if ((await statEntry(from + suffix))?.isFile()) await rename(from + suffix, to + suffix);
+}
+
+function describeDisturbance(
+  worker: string,
+  path: string,
+  method: "suspension" | "lock",
+  hasCipher: boolean,
+): string {
   const effect =
     method === "suspension"
       ? `${worker} was suspended for a moment while its database ${path} was copied`
       : `the database ${path} was locked while it was copied, because suspending ${worker} did not suffice. Writes without a busy timeout may have failed`;
-  return `${effect}. To avoid that, run \`PRAGMA journal_mode = WAL\` on it`;
+  return hasCipher ? effect : `${effect}. To avoid that, run \`PRAGMA journal_mode = WAL\` on it`;
 }

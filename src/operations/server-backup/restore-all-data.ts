@@ -38,7 +38,7 @@ export async function placeAllData(
     const site = { disk, dataFolder: files.agentFolder, worker, id: snapshot.short_id };
     try {
       const names = await listKeptData(source, worker);
-      const { staging, damaged } = await stageKeptData(
+      const { staging, damaged, unchecked } = await stageKeptData(
         source,
         worker,
         names,
@@ -50,6 +50,7 @@ export async function placeAllData(
       await dependencies.host.write(dumpMarkerOf(files, worker), "");
       placed.paths[worker] = contract.paths ?? [];
       if (damaged.length > 0) placed.notes.push(`In the data of ${worker}, ${damage}`);
+      placed.notes.push(...unchecked);
       for (const folder of rescued)
         placed.notes.push(
           `This server had files of ${worker}, which may be newer. They are in ${folder}`,

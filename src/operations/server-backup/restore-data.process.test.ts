@@ -18,6 +18,7 @@ import { backUpServer, backUpWithoutStore } from "./back-up-server.ts";
 import { Repository, type Snapshot } from "./repository.ts";
 import { type DataRestoreOptions, restoreData } from "./restore-data.ts";
 import { serverFiles } from "./server-files.ts";
+import { redefine } from "./testing/backup-site.ts";
 import { createTestRepository, hasBackupPrograms } from "./testing/test-repository.ts";
 
 /** Runs shop on the server one, beside the empty server two. Both use the same directory. */
@@ -235,6 +236,19 @@ describe.skipIf(!hasBackupPrograms)("a restore", () => {
     writeTree(kept, { "notes.json+/notes.json": "newer" });
     const { steps } = await restoreOn("one");
     expect(steps).toEqual([expect.stringContaining("The backup has no notes.json")]);
+  });
+
+  test("places a database that sqlite3 cannot check, and says so", async () => {
+    const { kept, backUp, restoreOn } = await startSite();
+    const path = join(kept, "data/db");
+    execFileSync("sqlite3", [path, "CREATE TABLE t(a)"]);
+    redefine(path, "t", "CREATE TABLE t(a) WITH FUTURE");
+    const saved = fs.readFileSync(path);
+    await backUp();
+    fs.writeFileSync(path, "newer");
+    const { steps } = await restoreOn("one");
+    expect(steps).toEqual([expect.stringContaining("data/db of shop was not checked")]);
+    expect(fs.readFileSync(path)).toEqual(saved);
   });
 
   test("places a damaged database only on request", async () => {

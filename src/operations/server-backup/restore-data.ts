@@ -86,14 +86,14 @@ export async function restoreData(
   const steps: string[] = [];
   const stage = async () => {
     const source = { repository, snapshot, files };
-    const { staging, damaged, absent } = await stageKeptData(
+    const { staging, damaged, unchecked, absent } = await stageKeptData(
       source,
       worker,
       names,
       dependencies.giveToApp,
     );
     if (damaged.length > 0 && !options.allowDamaged) throw damageError(worker, snapshot, damaged);
-    steps.push(...damaged.map((line) => `This database is damaged: ${line}`));
+    steps.push(...damaged.map((line) => `This database is damaged: ${line}`), ...unchecked);
     // Release 0.4.0 did not save a file that had replaced its link.
     steps.push(
       ...absent.map((path) => `The backup has no ${path}, so ${worker} is now without that file`),

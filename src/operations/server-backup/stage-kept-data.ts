@@ -22,8 +22,10 @@ import { downloadKeptData, type SnapshotSource } from "./snapshot-data.ts";
 
 export interface StagedData {
   readonly staging: Staging;
-  /** One line for each SQLite database that fails its check. */
+  /** One line for each SQLite database that is damaged. */
   readonly damaged: readonly string[];
+  /** One sentence for each SQLite database that could not be checked. */
+  readonly unchecked: readonly string[];
   /** The kept files whose directory the backup has, but not the file. */
   readonly absent: readonly string[];
 }
@@ -41,7 +43,7 @@ export async function stageKeptData(
   const { files } = source;
   const staging = await prepareStaging(disk, files.agentFolder, worker);
   await disk.allowTraversal(files.kept);
-  const [damaged, absent]: [string[], string[]] = [[], []];
+  const [damaged, unchecked, absent]: [string[], string[], string[]] = [[], [], []];
   for (const area of staging.areas) {
     const areaOf = (name: string) => staging.areas.find(({ entry }) => entry === name);
     const own = names.filter((name) => (areaOf(name) ?? staging.areas[0]) === area);
@@ -54,12 +56,14 @@ export async function stageKeptData(
     for (const name of own.filter((it) => it.endsWith("+")))
       if (!(await disk.statEntry(join(area.staged, name, basename(pathOfEntry(name))))))
         absent.push(pathOfEntry(name));
-    const failures = await checkDatabases(area.staged, databases);
-    damaged.push(...failures.map(({ path, cause }) => `${keptPathOf(path)} (${cause})`));
+    const found = await checkDatabases(area.staged, databases);
+    damaged.push(...found.damaged.map(({ path, cause }) => `${keptPathOf(path)} (${cause})`));
+    for (const { path, cause } of found.unchecked)
+      unchecked.push(`The database ${keptPathOf(path)} of ${worker} was not checked: ${cause}`);
     const { exitCode, errors } = await runProgram(["sync", "--file-system", area.live]);
     if (exitCode !== 0) throw new OperationError(`cannot write to ${area.live}: ${errors}`);
   }
-  return { staging, damaged, absent };
+  return { staging, damaged, unchecked, absent };
 }
 
 export function damageError(worker: string, snapshot: Snapshot, damaged: readonly string[]) {

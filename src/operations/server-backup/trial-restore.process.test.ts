@@ -5,7 +5,9 @@ import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { Portal } from "../../portal.ts";
 import { keys } from "../../scheduler/shared/model/keys.ts";
 import { fetchSnapshot } from "../backup/fetch-snapshot.ts";
-import { sql, startBackupSite } from "./testing/backup-site.ts";
+import { MemoryHost } from "../setup/testing/memory-host.ts";
+import { placeAllData } from "./restore-all-data.ts";
+import { redefine, sql, startBackupSite } from "./testing/backup-site.ts";
 import { hasBackupPrograms } from "./testing/test-repository.ts";
 
 vi.mock("../../io/disk/no-space.ts", { spy: true });
@@ -81,6 +83,40 @@ describe.skipIf(!hasBackupPrograms)("a trial restore", { timeout: 120_000 }, () 
     sql(site.database, ".dbconfig defensive off", edit);
     await site.backUp();
     expect(site.record().trial?.workers).toEqual(["shop"]);
+  });
+
+  test("accepts a database with newer syntax, whose copy has the rows of its WAL", async () => {
+    const site = await startSite();
+    sql(site.database, "PRAGMA journal_mode = WAL; CREATE VIEW v AS SELECT 1");
+    redefine(site.database, "v", "CREATE VIEW v AS FUTURE");
+    const lenient = [".dbconfig defensive off", "PRAGMA writable_schema = ON"];
+    sql(site.database, ".dbconfig no_ckpt_on_close on", ...lenient, "INSERT INTO t VALUES (1)");
+    expect(existsSync(`${site.database}-wal`)).toBe(true);
+    await site.backUp();
+    expect(site.record().trial?.workers).toEqual(["shop"]);
+    expect(site.warnings).toEqual([expect.stringContaining("was copied but not checked")]);
+    const copy = join(await site.download("shop"), "var+shop.db+/shop.db");
+    expect(sql(copy, ...lenient, "SELECT count(*) FROM t")).toMatch(/\b101$/);
+
+    const source = { repository: site.open(), snapshot: await site.latest(), files: site.files };
+    const newServer = { host: new MemoryHost(), giveToApp: async () => {} };
+    const { notes } = await placeAllData(source, false, newServer);
+    expect(notes[0]).toContain("var/shop.db of shop was not checked");
+  });
+
+  test("accepts an encrypted database, whose copy keeps its WAL", async () => {
+    const site = await startSite();
+    const encrypted = readFileSync(site.database)
+      .fill(2, 18, 20)
+      .fill(80, 20, 21)
+      .fill("cipher", 32);
+    writeFileSync(site.database, encrypted);
+    writeFileSync(`${site.database}-wal`, "frames");
+    await site.backUp();
+    expect(site.warnings).toEqual([expect.stringContaining("not checked: it is encrypted")]);
+    const copy = join(await site.download("shop"), "var+shop.db+/shop.db");
+    expect(readFileSync(copy).equals(encrypted)).toBe(true);
+    expect(readFileSync(`${copy}-wal`, "utf8")).toBe("frames");
   });
 
   test("downloads no database for which the disk has no room", async () => {

@@ -60,7 +60,8 @@ async function tryDatabases(
     for (const path of paths) await lstat(join(folder, path));
     // The owner of the databases must be able to enter the directories that root has created.
     if (databases[0]) await transferTree(folder, await lstat(join(folder, databases[0])));
-    for (const { path, cause } of await checkDatabases(folder, databases))
+    // The backup has already warned of the databases that cannot be checked.
+    for (const { path, cause } of (await checkDatabases(folder, databases)).damaged)
       damaged.push(`its database ${nameInApp(path)} is corrupt: ${cause}`);
   }
   if (damaged.length === 0) return;

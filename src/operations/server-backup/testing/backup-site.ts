@@ -83,3 +83,10 @@ export function startBackupSite() {
     },
   };
 }
+
+/** Replaces the statement that defines `name`, as if another build of SQLite had written it. */
+export function redefine(path: string, name: string, statement: string): void {
+  const update = `UPDATE sqlite_schema SET sql = '${statement.replaceAll("'", "''")}' WHERE name = '${name}'`;
+  // The shell of newer versions is defensive by default.
+  sql(path, ".dbconfig defensive off", `PRAGMA writable_schema = ON; ${update}`);
+}
