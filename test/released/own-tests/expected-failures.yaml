@@ -2,6 +2,7 @@
 #
 # `tests` maps a file's path in the release to parts of test titles, or to "*" for any title.
 # `count` is the number of failures in a family. `sometimes` marks failures that depend on timing.
+# `hangs` skips tests that would only wait for their timeout.
 
 # The client
 
@@ -16,6 +17,52 @@
   why: Since 0.4.0, a watch whose previous value is compacted delivers the event without that value, as etcd does.
   tests:
     test/grpc-proxy.member.test.ts: [a compacted previous value cancels only the watches that request it]
+
+- releases: [0.4.0]
+  reason: internals
+  why: The test intercepts the internal transport, and waits for an update to read with Txn instead of Range.
+  hangs: true
+  tests:
+    src/client/kv/update-queue.member.test.ts: [an update that joins during a read sees a write that preceded its call]
+
+- releases: [0.4.0]
+  reason: internals
+  why: The tests reorder requests inside the internal transport, while it tells the client that the member keeps their order.
+  sometimes: true
+  tests:
+    src/client/connection/call-order.member.test.ts: [calls that are not awaited act in sequence]
+
+- releases: [0.4.0]
+  reason: contradiction
+  why: The test waits until nearly all writes of a burst are in flight ahead of the reads between them, whereas 0.5.0 keeps their order.
+  hangs: true
+  tests:
+    src/client/connection/call-order.member.test.ts: [a long burst of writes overlaps]
+
+- releases: [0.4.0]
+  reason: contradiction
+  why: On a Portal member, 0.5.0 applies the plain writes of all keys in the order of their calls, so none passes a put that waits for its lease.
+  hangs: true
+  tests:
+    src/client/connection/call-order.member.test.ts: ["a hung write delays only its key, and a call that gives up"]
+
+- releases: [0.4.0]
+  reason: contradiction
+  why: The test allows five writes. In 0.5.0, the reads between a key's first eight updates see exactly the earlier ones, which takes nine writes.
+  tests:
+    src/client/kv/update-queue.member.test.ts: [reads between the updates of a busy key do not cost a write each]
+
+- releases: [0.5.0]
+  reason: contradiction
+  why: The tests expect fractional revisions for combined updates. Programs for 0.3.0 and 0.4.0 need whole numbers.
+  tests:
+    src/client/kv/update-batch.member.test.ts: [a replaced result passes no guard, the revision of a replaced result sorts]
+
+- releases: [0.5.0]
+  reason: contradiction
+  why: The test expects an update's function to delay the writes of other keys, which makes programs for 0.4.0 time out.
+  tests:
+    src/client/connection/write-order.member.test.ts: [a blocked event loop does not make a function count as slow]
 
 # Typed values
 
@@ -79,3 +126,17 @@
   why: The page quotes the output of a rollback, which since 0.4.0 begins with what the rollback replaces.
   tests:
     test/operate.process.test.ts: [scheduler/README.md]
+
+- releases: [0.3.0]
+  reason: contradiction
+  why: Since 0.4.0, a rollback of deployed code keeps the current secrets unless it names a generation.
+  tests:
+    src/cli/worker/secret-file.process.test.ts: [imports a file as secrets that stay out of the code and follow a rollback]
+
+# REST
+
+- releases: [0.3.0, 0.4.0]
+  reason: internals
+  why: The test passes headers to an internal method that now takes the request.
+  tests:
+    src/scheduler/transfer/session.member.test.ts: [resolves a token from a cookie]

@@ -10,6 +10,7 @@
  * @property {Record<string, string[]>} tests Maps a file to parts of titles. "*" matches any title.
  * @property {number} [count] How many failures each title matches, so that a family cannot grow.
  * @property {boolean} [sometimes] The failure depends on timing, so the tests may also pass.
+ * @property {boolean} [hangs] The tests would wait for their timeout, so they are skipped.
  */
 
 export const reasons = ["internals", "wrong result", "contradiction", "temporary"];
@@ -48,6 +49,20 @@ export function judge(outcomes, entries, files) {
     unexpected: failures.filter(({ reason }) => reason === undefined),
     stale: patterns.filter(isStale).map(({ file, title }) => `${file} > ${title}`),
   };
+}
+
+/**
+ * Returns a pattern for Vitest that matches the `wanted` titles, except those of tests that hang.
+ * @param {ExpectedFailure[]} entries
+ * @param {string} wanted A regular expression.
+ */
+export function titlePattern(entries, wanted = "") {
+  const titles = entries
+    .filter(({ hangs }) => hangs)
+    .flatMap(({ tests }) => Object.values(tests).flat());
+  // Vitest matches titles whose parts are joined by spaces.
+  const escaped = titles.map((title) => title.replaceAll(" > ", " ").replace(/\W/g, "\\$&"));
+  return `^${escaped.map((title) => `(?!.*${title})`).join("")}.*(?:${wanted})`;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { judge } from "./judge.mjs";
+import { judge, titlePattern } from "./judge.mjs";
 
 const files = ["a.test.ts", "b.test.ts"];
 const outcome = (state, title = "put > stores", file = files[0]) => ({ file, title, state });
@@ -34,4 +34,12 @@ test("a family is stale if it grows or shrinks", () => {
   const family = entry({ tests: { "a.test.ts": ["*"] }, count: 2 });
   const staleWith = (count) => judge(Array(count).fill(outcome("failed")), [family], files).stale;
   expect([1, 2, 3].map(staleWith)).toEqual([["a.test.ts > *"], [], ["a.test.ts > *"]]);
+});
+
+test("only the tests that hang are skipped", () => {
+  const entries = [entry(), entry({ hangs: true, tests: { "a.test.ts": ["put > waits (1)"] } })];
+  const titles = ["put stores", "put waits (1)", "get reads"];
+  const selected = (wanted) => titles.filter((title) => title.match(titlePattern(entries, wanted)));
+  expect(selected()).toEqual(["put stores", "get reads"]);
+  expect(selected("put")).toEqual(["put stores"]);
 });

@@ -12,7 +12,7 @@ import { Repository } from "../../../tools/test/repository.mjs";
 import { RunScope } from "../../../tools/test/run-scope.mjs";
 import { binary } from "../../interop/binaries.mjs";
 import { installedFromLock } from "../../platforms/downloads.mjs";
-import { judge, reasons } from "./judge.mjs";
+import { judge, reasons, titlePattern } from "./judge.mjs";
 import { extractRelease, replaceProduct } from "./release-tree.mjs";
 import { quickPaths, selectTests } from "./select-tests.mjs";
 
@@ -70,6 +70,7 @@ async function readExpectedFailures() {
     why: z.string().min(1),
     tests: z.record(z.string(), z.array(z.string().min(1)).min(1)),
     count: z.int().positive().optional(),
+    hangs: z.boolean().optional(),
     sometimes: z.boolean().optional(),
   });
   const { data, error } = z
@@ -108,14 +109,15 @@ function prepare(version) {
   const files = selected
     .filter((path) => !isQuick || quickPaths.some((start) => path.startsWith(start)))
     .filter((path) => filters.length === 0 || filters.some((filter) => path.includes(filter)));
-  return { version, tree, selected, files };
+  const entries = expectedFailures.filter((entry) => entry.releases.includes(version));
+  return { version, tree, selected, files, entries };
 }
 
 /**
  * @param {ReturnType<typeof prepare>} release
  * @returns {Promise<import("./judge.mjs").Outcome[]>}
  */
-async function runTests({ version, tree, files }) {
+async function runTests({ version, tree, files, entries }) {
   say(`running ${files.length} test files of ${version} ...`);
   // The list of expected failures holds for one length and one seed.
   const env = { PORTAL_TEST_LENGTH: "full", PORTAL_TEST_SEED: "1" };
@@ -126,7 +128,11 @@ async function runTests({ version, tree, files }) {
   const outcomeFile = join(tree, "outcomes.json");
   process.env.PORTAL_RELEASE_RUN = JSON.stringify({ tree, files, env, outcomeFile });
   const vitest = [process.execPath, join(root, "node_modules/vitest/vitest.mjs"), "run"];
-  const options = { ...vitestOptions, config: join(import.meta.dirname, "vitest.config.mjs") };
+  const options = {
+    ...vitestOptions,
+    testNamePattern: titlePattern(entries, values.testNamePattern),
+    config: join(import.meta.dirname, "vitest.config.mjs"),
+  };
   const flags = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
   await scope.run([...vitest, "--configLoader=native", ...flags], tree);
   scope.endProcesses();
@@ -146,8 +152,7 @@ async function runTests({ version, tree, files }) {
  * @param {import("./judge.mjs").Outcome[]} outcomes
  * @param {number} durationMs
  */
-function report({ version, selected }, outcomes, durationMs) {
-  const entries = expectedFailures.filter((entry) => entry.releases.includes(version));
+function report({ version, selected, entries }, outcomes, durationMs) {
   const { expected, unexpected, stale } = judge(outcomes, entries, selected);
   for (const { file, title, error } of unexpected)
     console.log(`\nFAIL ${version} ${file} > ${title}\n${error.replace(/^/gm, "  ")}`);

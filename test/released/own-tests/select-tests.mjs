@@ -1,5 +1,7 @@
 // Selects the tests of a release that use public interfaces. Such a test is in one of the areas
 // below, and it either starts a member or a program, or imports a module with a public export.
+// Tests that mock modules are omitted. A mock would not reach the current code, which would then
+// use the real thing, such as DNS.
 import { posix } from "node:path";
 import { isTestCode, kindOf } from "../../../tools/test/kinds.mjs";
 import { importsOf } from "../../../tools/tidy/source-text.mjs";
@@ -41,6 +43,7 @@ export function selectTests(release, publicNames) {
       declaredExports(release.read(path)).some((name) => publicNames.has(name)));
   return release.files
     .filter((path) => /\.test\.\w+$/.test(path) && prefixes.some((start) => path.startsWith(start)))
+    .filter((path) => !/\bvi\.(?:mock|doMock)\(/.test(release.read(path)))
     .filter(
       (path) =>
         kindOf(path) !== "pure" ||
