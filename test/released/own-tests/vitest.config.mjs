@@ -1,25 +1,36 @@
 // Configures Vitest for the directory of one release. run.mjs prepares it and describes the run.
+import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { root } from "../../../tools/support.mjs";
-import { suiteProject } from "../../../tools/test/project.mjs";
+import { isolationOf } from "../../../tools/test/kinds.mjs";
+import { sourceProject, suiteProject } from "../../../tools/test/project.mjs";
 import { OutcomeReporter } from "./outcome-reporter.mjs";
 
 const { tree, files, env, outcomeFile } = JSON.parse(process.env.PORTAL_RELEASE_RUN);
-const { plugins, test } = suiteProject("release", {});
+const needsSources = (path) =>
+  isolationOf(path, readFileSync(join(tree, path), "utf8")) === "source";
 
-export default {
-  root: tree,
+const projects = [
+  suiteProject("compiled", { include: files.filter((path) => !needsSources(path)) }),
+  sourceProject("source", { include: files.filter(needsSources) }),
+].map(({ plugins, test }) => ({
   plugins,
   test: {
     ...test,
-    include: files,
     env: { ...test.env, ...env },
     globalSetup: [],
     setupFiles: test.setupFiles.map((path) => join(root, path)),
     // The directory differs in every run, so cached files would only accumulate.
+    experimental: { fsModuleCache: false },
+  },
+}));
+
+export default {
+  root: tree,
+  test: {
+    projects,
     cache: false,
-    experimental: {},
     maxWorkers: Math.min(10, availableParallelism() + 1),
     reporters: [new OutcomeReporter(outcomeFile)],
   },
