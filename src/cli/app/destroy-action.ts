@@ -12,6 +12,7 @@ import {
   archiveSecrets,
   eraseFiles,
   findRemains,
+  removeMark,
 } from "../../scheduler/commands/workers/app-remains.ts";
 import { inStopOrder } from "../../scheduler/shared/changes/apply-workers.ts";
 import { type Author, deleteWorker } from "../../scheduler/shared/changes/worker-changes.ts";
@@ -87,6 +88,7 @@ export async function destroy(
       run.cli.note(
         `Warning: the logs and home directory of ${app} remain on agent ${agent}, which is offline or too old. Unless that machine is gone for good, run this command again when it is online and upgraded.`,
       );
+    await removeMark(store, app);
     await (run.isJson
       ? run.printJson({ app, destroyed: true })
       : report(Object.values(counts).some(Boolean) ? "destroyed" : "does not exist"));

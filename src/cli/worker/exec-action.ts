@@ -14,9 +14,12 @@ import {
   EnvironmentError,
   resolveVariables,
 } from "../../scheduler/agent/assignment/environment.ts";
+import { IsolationError } from "../../scheduler/agent/assignment/require-isolation.ts";
 import { inherit } from "../../scheduler/agent/instance/create-instances.ts";
 import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/find-worker.ts";
+import type { WorkerRecord } from "../../scheduler/shared/model/records.ts";
 import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
+import type { Store } from "../../scheduler/shared/store/store.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { CommandError } from "../terminal/exit-code.ts";
 import { attachConsole, isTerminal } from "./attach-console.ts";
@@ -44,7 +47,9 @@ export async function exec(
     if (!found) throw noSuchWorker(name);
     const { spec, generation } = found.record;
     // Only agents unpack code. Nor may an app's token choose variables such as PATH for this user.
-    if (flags.remote || spec.artifact || spec.isolated || author.isRemote) {
+    const isRemote = flags.remote || spec.artifact || spec.isolated || author.isRemote;
+    const variables = isRemote ? undefined : await localVariables(found.record, author.store);
+    if (!variables) {
       const hasDefaultLimit = flags.remote && !isTerminal(run.cli.io);
       const timeoutMs = flags.waitTimeout ?? (hasDefaultLimit ? 600_000 : undefined);
       const command = line === undefined ? words : ["/bin/sh", "-c", line];
@@ -53,15 +58,22 @@ export async function exec(
     const requested = line === undefined ? words : platform.shellCommand(line);
     const command = words.length > 0 ? requested : [platform.interactiveShell(env)];
     const own = { PORTAL_WORKER: name, PORTAL_SLOT: slot, PORTAL_GENERATION: String(generation) };
-    const variables = await resolveVariables(spec, author.store).catch((error) => {
-      throw error instanceof EnvironmentError
-        ? new OperationError(`cannot run the command: ${error.problem}`)
-        : error;
-    });
     const endpoints = { PORTAL_ENDPOINTS: run.globals.endpoints.join(",") };
     return runLocally(run, spec, command, { ...variables, ...own, ...endpoints });
   });
   if (exitCode !== 0) throw new CommandError(exitCode, "");
+}
+
+/** Resolves to undefined if only an isolated process may have them, which a local one never is. */
+function localVariables({ spec, generation }: WorkerRecord, store: Store) {
+  return resolveVariables({ spec: { ...spec, user: undefined }, generation }, store).catch(
+    (error) => {
+      if (error instanceof IsolationError) return undefined;
+      throw error instanceof EnvironmentError
+        ? new OperationError(`cannot run the command: ${error.problem}`)
+        : error;
+    },
+  );
 }
 
 async function runLocally(

@@ -35,6 +35,7 @@ import { finishOrder } from "./finish-order.ts";
 import { FirstStart } from "./first-start.ts";
 import type { KeyWatches } from "./key-watches.ts";
 import type { LogTails } from "./log-tails.ts";
+import { IsolationError } from "./require-isolation.ts";
 import { SlotChannel } from "./slot-channel.ts";
 import { type ReleaseStatus, SlotRelease } from "./slot-release.ts";
 import type { OpenChannel } from "./worker-channel.ts";
@@ -308,6 +309,7 @@ export class Assignment {
       environment = await this.#environment(order);
       this.#wait.end();
     } catch (error) {
+      if (error instanceof IsolationError) return this.#release.refuse(order, error.message);
       failure = this.#wait.noteFailure(order, error, this.#dependencies.clock.now());
       if (failure === undefined) {
         if (!(error instanceof EnvironmentError)) throw error;

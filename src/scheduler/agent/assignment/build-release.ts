@@ -9,7 +9,6 @@ import { delay } from "../../../io/time/delay.ts";
 import { buildFailure, commandJob } from "../../shared/model/commands.ts";
 import { buildSlot as slot } from "../../shared/model/names.ts";
 import type { OrderRecord } from "../../shared/model/records.ts";
-import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";
 import type { AgentDirectory } from "../directory/agent-directory.ts";
 import type { CreateInstance, InstanceOptions, InstanceOutcome } from "../instance/types.ts";
@@ -17,8 +16,9 @@ import type { BuildStep } from "../releases/releases.ts";
 import type { CheckRuntimes } from "./check-runtimes.ts";
 import { EnvironmentError, resolveVariables } from "./environment.ts";
 import type { LogTails } from "./log-tails.ts";
+import { IsolationError } from "./require-isolation.ts";
 
-export interface BuildDependencies extends StoreDependencies<"readKeys"> {
+export interface BuildDependencies extends StoreDependencies<"read" | "readKeys"> {
   readonly folder: AgentDirectory;
   readonly createInstance: CreateInstance;
   readonly tails: LogTails;
@@ -43,7 +43,7 @@ export function buildRelease(
       timeLimitMs: buildTimeoutMs,
       whenCutOff: "run-on",
     });
-    const variables = await readVariables(spec, signal, dependencies);
+    const variables = await readVariables({ spec, generation }, signal, dependencies);
     const environment = { ...variables, PORTAL_WORKER: worker };
     const job = { worker, slot, generation, spec, environment, fencingToken: 0, restartsAsked: 0 };
     await dependencies.folder.useExclusively(worker, slot, async (folder) => {
@@ -72,16 +72,17 @@ export class BuildError extends Error {
 
 /** Retries, so that an election in the store does not fail a deploy. */
 async function readVariables(
-  spec: WorkerSpec,
+  job: Pick<OrderRecord, "spec" | "generation">,
   signal: AbortSignal,
   { store, clock }: BuildDependencies,
 ): Promise<Record<string, string>> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await resolveVariables(spec, store);
+      return await resolveVariables(job, store);
     } catch (error) {
       if (error instanceof EnvironmentError) throw new BuildError(error.problem);
-      if (signal.aborted || attempt === maxReadAttempts) throw error;
+      if (error instanceof IsolationError || signal.aborted || attempt === maxReadAttempts)
+        throw error;
       await delay(clock, readRetryMs);
     }
   }

@@ -15,7 +15,9 @@ const service = { name: "web", run: { command: ["sleep", 5] } };
 
 function resolve(fields: object, value = Buffer.alloc(0)) {
   const entries = [{ key: "word", value, createRevision: 1, modRevision: 1 }];
-  return resolveVariables(workerSpecSchema.parse({ ...service, ...fields }), {
+  const order = { spec: workerSpecSchema.parse({ ...service, ...fields }), generation: 1 };
+  return resolveVariables(order, {
+    read: async () => ({ revision: 1, entries: [] }),
     readKeys: async () => ({ revision: 1, entries }),
   });
 }

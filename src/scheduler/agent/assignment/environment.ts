@@ -1,11 +1,15 @@
 // Builds the environment of an instance from the worker's variables, the values of the keys that it
 // references, and the PORTAL_* variables. The values of secrets are passed nowhere else.
+//
+// Instances, builds, release commands and consoles all get their variables here, and checks and
+// restarts reuse those of their instance. This is therefore where isolation is enforced.
 
 import { errorText } from "../../../base/error-text.ts";
 import { describeMs } from "../../shared/model/describe.ts";
 import type { OrderRecord } from "../../shared/model/records.ts";
 import { findValueProblem } from "../../shared/model/variable-value.ts";
-import type { Store } from "../../shared/store/store.ts";
+import type { Entry, Store } from "../../shared/store/store.ts";
+import { requireIsolation } from "./require-isolation.ts";
 
 export interface EnvironmentOptions {
   readonly order: OrderRecord;
@@ -41,14 +45,17 @@ export class EnvironmentError extends Error {
   }
 }
 
-/** Returns the instance's variables. Rejects with an EnvironmentError or with the store's error. */
+/**
+ * Returns the instance's variables. Rejects with an EnvironmentError, an IsolationError or the
+ * store's error.
+ */
 export async function resolveEnvironment(
   options: EnvironmentOptions,
-  store: Pick<Store, "readKeys">,
+  store: Pick<Store, "read" | "readKeys">,
 ): Promise<Record<string, string>> {
   const { order, fencingToken, agent, endpoints, channel } = options;
   return {
-    ...(await resolveVariables(order.spec, store)),
+    ...(await resolveVariables(order, store)),
     PORTAL_WORKER: order.worker,
     PORTAL_SLOT: order.slot,
     PORTAL_GENERATION: String(order.generation),
@@ -61,16 +68,17 @@ export async function resolveEnvironment(
 
 /** Returns only the variables that the specification defines. Rejects like `resolveEnvironment`. */
 export async function resolveVariables(
-  spec: OrderRecord["spec"],
-  store: Pick<Store, "readKeys">,
+  { spec, generation }: Pick<OrderRecord, "spec" | "generation">,
+  store: Pick<Store, "read" | "readKeys">,
 ): Promise<Record<string, string>> {
   const fromKeys = { ...spec.configuration, ...spec.secrets };
   const values = await readKeys(Object.values(fromKeys), store);
+  await requireIsolation({ spec, generation }, [...values.values()], store);
   const resolved: Record<string, string> = {};
   let totalBytes = 0;
   for (const [variable, key] of Object.entries(fromKeys)) {
-    resolved[variable] = toText(variable, key, values.get(key));
-    totalBytes += values.get(key)?.length ?? 0;
+    resolved[variable] = toText(variable, key, values.get(key)?.value);
+    totalBytes += values.get(key)?.value.length ?? 0;
     if (totalBytes <= maxTotalBytes) continue;
     const problem = `its secrets and configuration exceed ${maxTotalBytes} bytes in total`;
     throw new EnvironmentError(`Cannot start: ${problem}. Keep large values in files`, problem);
@@ -99,12 +107,12 @@ function toText(variable: string, key: string, value: Uint8Array | undefined): s
 async function readKeys(
   keys: readonly string[],
   store: Pick<Store, "readKeys">,
-): Promise<ReadonlyMap<string, Uint8Array>> {
+): Promise<ReadonlyMap<string, Entry>> {
   const wanted = [...new Set(keys)];
-  const values = new Map<string, Uint8Array>();
+  const values = new Map<string, Entry>();
   for (let from = 0; from < wanted.length; from += keysPerRead) {
     const { entries } = await store.readKeys(wanted.slice(from, from + keysPerRead));
-    for (const { key, value } of entries) values.set(key, value);
+    for (const entry of entries) values.set(entry.key, entry);
   }
   return values;
 }

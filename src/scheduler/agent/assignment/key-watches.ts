@@ -2,6 +2,7 @@
 // by all instances that use the key and closed with the last of them.
 
 import { LiveView } from "../../../client/watch/live-view.ts";
+import { isImportedSecret } from "../../shared/changes/import-secrets.ts";
 import { findValueProblem } from "../../shared/model/variable-value.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";
 import { maxTotalBytes } from "./environment.ts";
@@ -66,7 +67,9 @@ export class KeyWatches {
   }
 
   #valueOf(key: string): string | undefined {
-    const value = this.#watched.get(key)?.view.get(key)?.value;
+    const { value, createRevision, modRevision } = this.#watched.get(key)?.view.get(key) ?? {};
+    // A deploy token can create such a key again after its deletion, but cannot overwrite it.
+    if (isImportedSecret(key) && createRevision === modRevision) return undefined;
     if (value === undefined || findValueProblem(value) !== undefined) return undefined;
     return Buffer.from(value).toString("utf8");
   }

@@ -36,6 +36,7 @@ export class SlotRelease {
   readonly #onChange: () => void;
   /** The release of the latest order. */
   #wanted: Held | undefined;
+  #refused: { readonly generation: number; readonly status: ReleaseStatus } | undefined;
   /** The release of the process that was started last, or that an earlier agent may have left. */
   #running: ReleaseHandle | undefined;
   #runningArtifact: Artifact | undefined;
@@ -55,6 +56,7 @@ export class SlotRelease {
   /** Starts the installation if necessary. `onChange` is called whenever its status changes. */
   require(order: OrderRecord, build?: BuildStep): ReleaseStatus {
     const { generation, spec } = order;
+    if (this.#refused?.generation === generation) return this.#refused.status;
     if (this.#wanted?.generation !== generation) {
       const handle = this.#open(order);
       this.#wanted?.handle.close();
@@ -84,6 +86,11 @@ export class SlotRelease {
     return held.status;
   }
 
+  /** Fails the order's generation on this agent, as if its code could not be installed. */
+  refuse({ generation }: OrderRecord, message: string): void {
+    this.#refused = { generation, status: { state: "failed", message: toMessage(message) } };
+  }
+
   /** Returns the fields that the release adds to the instance's state. */
   report(
     order: OrderRecord,
@@ -103,7 +110,9 @@ export class SlotRelease {
     { generation, spec }: OrderRecord,
     instance: Instance | undefined,
   ): Partial<StateRecord> {
-    const status = this.#wanted?.generation === generation ? this.#wanted.status : undefined;
+    const status = [this.#refused, this.#wanted].find(
+      (it) => it?.generation === generation,
+    )?.status;
     if (status === undefined || status.state === "ready") return {};
     const { state, message, lastLines } = status;
     if (state === "building") return { message, isBuilding: true };

@@ -30,6 +30,7 @@ import type { AssignmentDependencies } from "../assignment/assignment.ts";
 import { type AssignmentsOptions, withUser } from "../assignment/assignments.ts";
 import { type BuildDependencies, buildRelease, runJob } from "../assignment/build-release.ts";
 import { EnvironmentError, resolveVariables } from "../assignment/environment.ts";
+import { requireIsolation } from "../assignment/require-isolation.ts";
 import { SlotRelease } from "../assignment/slot-release.ts";
 import type { InstanceOptions } from "../instance/types.ts";
 import type { Releases } from "../releases/releases.ts";
@@ -106,7 +107,7 @@ async function runCommand(
     run: { command: attachedCommand(command, terminal) },
   };
   const environment = {
-    ...(await resolveVariables(spec, store)),
+    ...(await resolveVariables({ spec, generation }, store)),
     ...(terminal && { TERM: terminal.name }),
     PORTAL_WORKER: worker,
     PORTAL_SLOT: start.slot,
@@ -135,7 +136,10 @@ async function readOrder(options: ConsoleOptions, { store }: StoreDependencies) 
   const spec = { ...source.spec, ...own, ...(isolated && { isolated }) };
   const { slot } = options;
   const order: OrderRecord = { worker, slot, spec, generation, stop: false, restarts: 0 };
-  return withUser(order, options);
+  // The secrets come from the current generation, and so does the command of a backup or a dump.
+  const run = withUser(order, options);
+  await requireIsolation({ spec: run.spec, generation: record.generation }, [], store);
+  return run;
 }
 
 /** Resolves when the processes are dead and all of their output has been sent. */

@@ -6,6 +6,7 @@ import { noSuchWorker } from "../../shared/changes/find-worker.ts";
 import { consoleFeature } from "../../shared/model/console.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { keys } from "../../shared/model/keys.ts";
+import { appOf } from "../../shared/model/names.ts";
 import { isApp, isPlaceholder } from "../../shared/model/processes.ts";
 import { isCurrent, type WorkerRecord } from "../../shared/model/records.ts";
 import { featuresOf } from "../../shared/model/worker-spec.ts";
@@ -28,7 +29,8 @@ export async function placeConsole(store: Store, name: string, isolated: boolean
   }
   const { generation, agents } = findServing(worker, record);
   const machines = new Machines(cluster.agents, cluster.drains, cluster.data);
-  const features = featuresOf({ ...spec, isolated: isolated || spec.isolated });
+  const isIsolated = isolated || spec.isolated || cluster.marks.has(appOf(name));
+  const features = featuresOf({ ...spec, isolated: isIsolated });
   const resources = { worker: name, cpu: 0, memoryBytes: 0, priority: 0, apartFrom: [] };
   const request = { ...spec.placement, ...resources, features, dataOf: spec.dataOf };
   const candidates = [

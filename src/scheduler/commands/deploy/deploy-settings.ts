@@ -70,7 +70,7 @@ export async function planDeploy(history: WorkerHistory, wanted: Wanted): Promis
   const plan =
     "edit" in settings
       ? editSettings(history, wanted, settings)
-      : replaceSettings(current?.spec, wanted, await settings.replace(current));
+      : replaceSettings(history, wanted, await settings.replace(current));
   if (!current) return plan;
   const stopped = current.stopped && !isPlaceholder(current.spec);
   const { deployment } = history;
@@ -115,10 +115,11 @@ function editSettings(
 }
 
 function replaceSettings(
-  current: WorkerSpec | undefined,
+  { found, revisions }: WorkerHistory,
   { name, artifact, secrets }: Wanted,
   request: CreateRequest,
 ): DeployPlan {
+  const current = found?.record.spec;
   const defaults = defaultsOf(name, artifact);
   const given = check(createRequestSchema, request, "The worker");
   const deadlineMs = request.update?.deadlineMs ?? defaults.update.deadlineMs;
@@ -134,7 +135,8 @@ function replaceSettings(
   const requested = specOfRequest(check(createRequestSchema, complete, "The worker"), name);
   const spec = withCount(requested, current);
   if (!current) return { spec };
-  const grants = current.isolated ? omittedGrants(spec, current, defaults) : [];
+  const hasToken = current.isolated || latestDeploy(revisions, current).spec.isolated;
+  const grants = hasToken ? omittedGrants(spec, current, defaults) : [];
   const names = grants.map(([path]) => path.join(".")).join(", ");
   return {
     spec: withStoredStop(check(workerSpecSchema, withEdits(spec, grants), "The worker"), current),

@@ -10,6 +10,7 @@ import { ControlError } from "../../shared/model/control-error.ts";
 import { keys, prefixes } from "../../shared/model/keys.ts";
 import { appOf } from "../../shared/model/names.ts";
 import { agentRecordSchema } from "../../shared/model/records.ts";
+import { markKeyOf } from "../../shared/model/token-marks.ts";
 import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
 import { recordOf } from "../../shared/store/record.ts";
 import { type Entry, type Store, unchangedEntry } from "../../shared/store/store.ts";
@@ -73,6 +74,13 @@ export async function eraseFiles(
     await store.commit([], [{ delete: key }]);
   }
   return [...skipped];
+}
+
+/** Deletes the app's mark, unless something remains that a deploy token may have written. */
+export async function removeMark(store: Store, app: string): Promise<void> {
+  const { workers, secrets, data } = await findRemains(store, app);
+  if (workers.length + secrets.length + data.length === 0)
+    await store.commit([{ missing: keys.worker(app) }], [{ delete: markKeyOf(app) }]);
 }
 
 export async function hasKeptData(store: Store, worker: string): Promise<boolean> {

@@ -2,6 +2,8 @@ import { expect, test } from "vitest";
 import { PlanWorld, type TestSpec } from "../../planner/testing/plan-world.ts";
 import { replaceWorker, restartWorker } from "../../shared/changes/worker-changes.ts";
 import { readWorkerHistory } from "../../shared/changes/worker-history.ts";
+import { keys } from "../../shared/model/keys.ts";
+import { markKeyOf } from "../../shared/model/token-marks.ts";
 import { agentFeatures, type WorkerSpec } from "../../shared/model/worker-spec.ts";
 import { editWorker, latestDeploy, rollBackWorker } from "./roll-back.ts";
 
@@ -68,8 +70,12 @@ test("a token's dump command stays isolated after a rollback to an operator's co
   const { world, change, rollBack } = open();
   world.agent("b", { features: [...agentFeatures, "isolation"] });
   const ofToken = { isolated: true, dumpCommand: "./dump" };
+  world.put(markKeyOf("web"), {});
   change({ ...code(2), ...ofToken });
-  expect(await rollBack()).toMatchObject({ ...code(1), ...ofToken });
+  await rollBack();
+  expect(world.json(keys.order("b", "web", "0"))).toMatchObject({
+    spec: { ...code(1), ...ofToken },
+  });
 });
 
 test("a rollback undoes a token's deploy that no agent can isolate", async () => {

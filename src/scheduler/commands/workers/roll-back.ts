@@ -182,13 +182,8 @@ function previousCode(
     deployed && !hasSameCode(target, record) ? editsBetween(deployed.spec, current) : [];
   const kept = later.filter(([[field = ""]]) => !codeFields.includes(field));
   // The database outlives the code, so returning to code without a dump must not end its backups.
-  const { dumpCommand, isolated } = good || hasSameCode(target, record) ? target.spec : current;
-  const earlier = {
-    ...(dumpCommand && { dumpCommand }),
-    ...withEdits(target.spec, kept),
-    // A deploy token may have written the dump command and the kept settings.
-    ...(isolated && { isolated }),
-  };
+  const { dumpCommand } = good || hasSameCode(target, record) ? target.spec : current;
+  const earlier = { ...(dumpCommand && { dumpCommand }), ...withEdits(target.spec, kept) };
   const spec = good ? earlier : withSecretsOf(current, earlier);
   return { generation: target.generation, spec: check(workerSpecSchema, spec, "The rollback") };
 }

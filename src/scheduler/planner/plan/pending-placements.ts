@@ -6,7 +6,8 @@ import { sharedChunksFeature } from "../../shared/model/artifact.ts";
 import { keys } from "../../shared/model/keys.ts";
 import { instanceId } from "../../shared/model/names.ts";
 import { isCurrent } from "../../shared/model/records.ts";
-import { featuresOf } from "../../shared/model/worker-spec.ts";
+import { describeMark } from "../../shared/model/token-marks.ts";
+import { featuresOf, type WorkerSpec } from "../../shared/model/worker-spec.ts";
 import { type Condition, putJson } from "../../shared/store/store.ts";
 import { resourceRequestOf } from "../state/order-facts.ts";
 import type { Machine, PlacementRequest, Reservation } from "./machines.ts";
@@ -78,11 +79,22 @@ export function placePending(
         replicaSet.unplaced += left;
         const why = builder.machines.explainNoFit(request);
         builder.addSlotReason(request.worker, placement.slot, `cannot be placed: ${why}`, why);
+        explainMark(builder, replicaSet);
         break;
       }
       left--;
     }
   }
+}
+
+/** Adds a reason if the worker needs isolation that its record does not show and no agent offers. */
+export function explainMark(builder: PlanBuilder, replicaSet: ReplicaSet): void {
+  const { machines } = builder;
+  const { spec, record } = replicaSet;
+  if (spec.isolated === record.spec.isolated) return;
+  const fits = (it: WorkerSpec) => machines.find(placementRequestOf({ ...replicaSet, spec: it }));
+  if (!fits(spec) && fits(record.spec))
+    builder.addReason(spec.name, `It needs isolation: ${describeMark(spec.name)}.`);
 }
 
 /** Counts, by agent, the instances that an update removes instead of replacing them in place. */

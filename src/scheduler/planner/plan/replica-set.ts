@@ -1,7 +1,7 @@
 // Groups a worker's current instances by what the plan must do with them.
 
 import { keys } from "../../shared/model/keys.ts";
-import { instanceId, releaseSlot } from "../../shared/model/names.ts";
+import { appOf, instanceId, releaseSlot } from "../../shared/model/names.ts";
 import { isCurrent, type LastWords, type WorkerRecord } from "../../shared/model/records.ts";
 import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
 import { putJson, unchangedKey } from "../../shared/store/store.ts";
@@ -84,6 +84,7 @@ export function replicaSetOf(
     spec = { ...spec, site: { compress: true, ...spec.site } };
   // Agents have no use for `processes`, and every order would hold a copy.
   if (spec.processes) spec = { ...spec, processes: undefined };
+  if (builder.cluster.marks.has(appOf(worker.name))) spec = { ...spec, isolated: true };
   const isOff = record.stopped || spec.count === 0;
   const none = { pending: 0, unplaced: 0, isWaiting: false, failure: undefined };
   return { worker, record, spec, processes: [], isOff, fresh, stale, exits, ...none };

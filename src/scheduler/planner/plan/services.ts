@@ -19,6 +19,7 @@ import { type Exit, recordExits } from "./exits.ts";
 import { awaitsReplacement } from "./lost-agents.ts";
 import { cancelImpossibleMoves } from "./moves.ts";
 import {
+  explainMark,
   type PendingPlacement,
   type PendingPlacements,
   placementRequestOf,
@@ -369,5 +370,6 @@ export function replace(
   const why = builder.machines.explainNoFit(request);
   const what = machine.isDrained ? "leave its drained agent" : "be replaced";
   builder.addSlotReason(worker.name, slot, `cannot ${what}: ${why}`);
+  explainMark(builder, replicaSet);
   return false;
 }

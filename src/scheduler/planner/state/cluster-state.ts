@@ -8,7 +8,7 @@ import { type OutageRecord, outageRecordSchema } from "../../shared/model/alerts
 import { type BackupRecord, backupRecordSchema } from "../../shared/model/backups.ts";
 import { type ListenerRecord, listenerRecordSchema } from "../../shared/model/endpoint-records.ts";
 import { type DataRecord, dataRecordSchema } from "../../shared/model/kept-data.ts";
-import { keys, prefixes } from "../../shared/model/keys.ts";
+import { keys, prefixes, tokenKeys } from "../../shared/model/keys.ts";
 import { isName } from "../../shared/model/names.ts";
 import {
   type AccessRecord,
@@ -55,6 +55,7 @@ export const clusterStatePrefixes = [
   prefixes.schedules,
   prefixes.setbacks,
   prefixes.outages,
+  tokenKeys.marks,
 ] as const;
 
 /** A parsed record, with the store entry that it came from. */
@@ -128,6 +129,8 @@ export class ClusterState {
   readonly agents = new Map<string, AgentState>();
   /** Access records by agent, including those of agents that are no longer registered. */
   readonly accesses = new Map<string, Observed<AccessRecord>>();
+  /** The marks of the apps that a deploy token has changed, by app. */
+  readonly marks = new Map<string, Entry>();
   /** Drain records by agent. */
   readonly drains = new Map<string, DrainRecord>();
   /** The location of kept data by worker, including deleted workers. */
@@ -279,6 +282,13 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     prefixes.outages,
     (cluster, entry, { names: [name = ""], nowMs }) =>
       setRecord(cluster, name, "outage", observe(outageRecordSchema, entry, nowMs)),
+  ],
+  [
+    tokenKeys.marks,
+    (cluster, entry, { names: [app = ""] }) => {
+      setOrDelete(cluster.marks, app, entry);
+      return true;
+    },
   ],
   [prefixes.agents, applyAgent],
   [

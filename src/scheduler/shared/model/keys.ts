@@ -54,6 +54,11 @@ export const plannerElection = `${root}planner`;
 
 export const tokenKeys = {
   records: `${root}tokens/`,
+  /**
+   * See token-marks.ts. These sort before the revisions and secrets, so a copy of the store that is
+   * written in key order has no value that seems older than its mark.
+   */
+  marks: `${root}isolated/`,
   addressFence: `${root}address-fence`,
   /** This holds a private key, so readers of `root` must not see it. No worker has this name. */
   identity: "secrets/.transfer/identity",

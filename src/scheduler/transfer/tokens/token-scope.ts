@@ -1,7 +1,7 @@
 // Decides which keys a deploy token may read. A kind of key that is not listed here is invisible.
 
 import { ControlError } from "../../shared/model/control-error.ts";
-import { plannerElection, prefixes } from "../../shared/model/keys.ts";
+import { plannerElection, prefixes, tokenKeys } from "../../shared/model/keys.ts";
 import { appOf, isName } from "../../shared/model/names.ts";
 import { eventRecordSchema } from "../../shared/model/records.ts";
 import { parseRecord } from "../../shared/store/record.ts";
@@ -11,7 +11,7 @@ const { workers, revisions, deployments, data, claims, listeners, results, sched
 const { agents, backups } = prefixes;
 /** These records describe machines. Only a failed backup can name a worker. */
 const common = [agents, prefixes.accesses, prefixes.drains, backups, `${plannerElection}/`];
-const workerOnly = [workers, deployments, data, schedules, prefixes.outages];
+const workerOnly = [workers, deployments, data, schedules, prefixes.outages, tokenKeys.marks];
 const workerFirst = [revisions, claims, listeners, results, prefixes.setbacks, prefixes.tails];
 const agentFirst = [prefixes.orders, prefixes.states, prefixes.endpoints];
 const workerPatterns = [

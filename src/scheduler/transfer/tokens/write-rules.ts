@@ -45,6 +45,7 @@ import {
   unchangedKey,
 } from "../../shared/store/store.ts";
 import { requireAppLimits } from "./app-limits.ts";
+import { markApps } from "./mark-apps.ts";
 import { type TokenScope, workerOfKey } from "./token-scope.ts";
 
 export interface TokenCaller {
@@ -81,12 +82,18 @@ export async function commitAs(
     throw error;
   }
   if (checked.codeBytes > 0) await requireSpace(store, checked.codeBytes);
-  return store.commit([...conditions, ...checked.conditions], checked.changes);
+  const all = [...conditions, ...checked.conditions];
+  // The marks have their own transaction, because a batch of secrets leaves no room for them.
+  const marks = await markApps(caller, [...checked.suppliedApps]);
+  const marked = marks.length > 0 && (await store.commit(all, marks));
+  return marked && !marked.committed ? marked : store.commit(all, checked.changes);
 }
 
 class CheckedTransaction {
   readonly conditions: Condition[] = [];
   readonly changes: Change[] = [];
+  /** The apps that get a secret or a new specification. */
+  readonly suppliedApps = new Set<string>();
   codeBytes = 0;
   readonly #caller: TokenCaller;
   #worker: WorkerRecord | undefined;
@@ -124,6 +131,7 @@ class CheckedTransaction {
 
   async #put(key: string, value: string | Uint8Array): Promise<Change | false> {
     if (isImportedSecret(key)) {
+      this.suppliedApps.add(appOf(workerOfKey(key) ?? ""));
       this.conditions.push({ missing: key });
       return { put: key, value };
     }
@@ -209,6 +217,7 @@ class CheckedTransaction {
     const all = granted.flatMap((other) => [other, ...processSpecs(other)]);
     const refused = findRefusedField({ spec, granted: all, mayUseCode });
     if (refused) throw scope.refusal(`set \`${refused.field}\` like this: it ${refused.message}`);
+    this.suppliedApps.add(appOf(spec.name));
     const pin = await pinArtifact(store, spec.artifact);
     this.conditions.push(...pin.conditions);
     this.changes.push(...pin.changes);
