@@ -16,6 +16,7 @@ import {
   applyWorkers,
   readSpecs,
 } from "../../scheduler/shared/changes/apply-workers.ts";
+import { withShownCutOff } from "../../scheduler/shared/changes/compat/shown-cut-off.ts";
 import { type Author, matchesSpec } from "../../scheduler/shared/changes/worker-changes.ts";
 import { withCount } from "../../scheduler/shared/model/worker-spec.ts";
 import type { CommandRun } from "../context/command-run.ts";
@@ -127,7 +128,7 @@ function report(
 ): Promise<void> {
   const describe = run.isJson ? outcomeValue : outcomeText;
   const views = workers.map(({ spec, isStopped, notes: own }, at) => ({
-    spec: applied?.[at]?.record.spec ?? withCount(spec),
+    spec: withShownCutOff(applied?.[at]?.record.spec ?? withCount(spec)),
     isStopped,
     notes: own,
     outcome: applied?.[at] && describe(applied[at]),

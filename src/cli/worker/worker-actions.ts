@@ -15,6 +15,7 @@ import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.
 import { currentResults } from "../../scheduler/planner/plan/replica-set.ts";
 import { readClusterState, type WorkerState } from "../../scheduler/planner/state/cluster-state.ts";
 import { inStopOrder, readSpecs } from "../../scheduler/shared/changes/apply-workers.ts";
+import { withoutShownCutOff } from "../../scheduler/shared/changes/compat/shown-cut-off.ts";
 import { noSuchWorker, rejectMissing } from "../../scheduler/shared/changes/find-worker.ts";
 import {
   type Author,
@@ -106,7 +107,9 @@ export async function apply(run: CommandRun, words: string[], flags: ApplyFlags)
         requests.length === 1 ? "The worker" : `Worker ${index + 1} of ${requests.length}`;
       return specOfRequest(check(createRequestSchema, request, what));
     });
-    const workers = specs.map((spec) => ({ spec }));
+    const workers = [];
+    for (const [at, spec] of specs.entries())
+      workers.push({ spec: await withoutShownCutOff(author.store, spec, requests[at]) });
     if (flags.dryRun) {
       const uploads = artifacts.map(({ sha256 }) => sha256);
       return (await import("./preview-action.ts")).preview(run, author, workers, uploads);

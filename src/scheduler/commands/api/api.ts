@@ -18,6 +18,14 @@ import {
 } from "../../shared/model/records.ts";
 import { workerSpecSchema } from "../../shared/model/worker-spec.ts";
 
+const shownSpecSchema = workerSpecSchema.extend({
+  whenCutOff: workerSpecSchema.shape.whenCutOff
+    .unwrap()
+    .describe(
+      "What an instance does while its agent has no contact with the cluster. A web process that keeps serving by default shows `run-on`.",
+    ),
+});
+
 const time = z.number().int();
 const generation = z.number().int().min(1);
 /** The last lines that a process printed before it failed. */
@@ -167,7 +175,7 @@ export const addressViewSchema = z
 export const workerViewSchema = z
   .object({
     name: nameSchema,
-    spec: workerSpecSchema,
+    spec: shownSpecSchema,
     generation,
     /**
      * Mod revision of the worker's record, also sent as the ETag. Every change increases it,
@@ -237,7 +245,7 @@ export const generationViewSchema = z
     isCurrent: z.boolean(),
     /** Differences from the previous generation, such as "run.command: [...] -> [...]". */
     changes: z.array(z.string()),
-    spec: workerSpecSchema,
+    spec: shownSpecSchema,
   })
   .meta({ id: "Generation" });
 

@@ -1,6 +1,7 @@
 // Decides which specification a deploy commits. It writes nothing.
 
 import { isDeepStrictEqual } from "node:util";
+import { hasShownRunOn } from "../../shared/changes/compat/shown-cut-off.ts";
 import { noSuchWorker } from "../../shared/changes/find-worker.ts";
 import { refuseSecretsAsVariables } from "../../shared/changes/import-secrets.ts";
 import type { Next } from "../../shared/changes/worker-changes.ts";
@@ -133,7 +134,8 @@ function replaceSettings(
   };
   refuseSecretsAsVariables({ ...complete, name }, Object.keys(complete.secrets));
   const requested = specOfRequest(check(createRequestSchema, complete, "The worker"), name);
-  const spec = withCount(requested, current);
+  const { whenCutOff: _, ...others } = requested;
+  const spec = withCount(hasShownRunOn(request, current ?? others) ? others : requested, current);
   if (!current) return { spec };
   const hasToken = current.isolated || latestDeploy(revisions, current).spec.isolated;
   const grants = hasToken ? omittedGrants(spec, current, defaults) : [];

@@ -1,6 +1,6 @@
 // Builds a worker's history: its generations and the differences between them.
 
-import { withShownStop } from "../../shared/model/compat/filled-in-stop.ts";
+import { withShownCutOff } from "../../shared/changes/compat/shown-cut-off.ts";
 import { keys, prefixes } from "../../shared/model/keys.ts";
 import {
   type EventRecord,
@@ -24,7 +24,7 @@ export async function readHistory(store: Store, name: string): Promise<HistoryVi
     const before = revisions[index - 1];
     return {
       ...revision,
-      spec: withShownStop(revision.spec),
+      spec: withShownCutOff(revision.spec),
       isCurrent: revision.generation === last,
       changes: before ? visibleChanges(before.spec, revision.spec).slice(0, maxChanges) : [],
     };

@@ -176,8 +176,8 @@ test("why reports a failed run even if its last instance has succeeded", async (
   expect(why?.reasons).toEqual(["The last run failed: at-5."]);
 });
 
-test("the specification shows the default of whenCutOff wherever that is stop", () => {
+test("the specification shows the default of whenCutOff", () => {
   expect(view(worker())?.spec.whenCutOff).toBe("stop");
   const web = worker({ site: {}, update: { order: "start-first" } });
-  expect(view(web)?.spec).not.toHaveProperty("whenCutOff");
+  expect(view(web)?.spec.whenCutOff).toBe("run-on");
 });

@@ -9,7 +9,7 @@ import { unfinishedSlots } from "../../planner/plan/schedules.ts";
 import { numberedSlots } from "../../planner/plan/services.ts";
 import { describeSiteOutage } from "../../planner/plan/site-outages.ts";
 import type { ClusterState, WorkerState } from "../../planner/state/cluster-state.ts";
-import { withShownStop } from "../../shared/model/compat/filled-in-stop.ts";
+import { withShownCutOff } from "../../shared/changes/compat/shown-cut-off.ts";
 import { instanceId, releaseSlot } from "../../shared/model/names.ts";
 import {
   type DeploymentRecord,
@@ -115,7 +115,7 @@ function viewOf(
   const addresses = addressStates(cluster, name);
   const view = {
     name,
-    spec: withShownStop(spec),
+    spec: withShownCutOff(spec),
     generation,
     revision: written.entry.modRevision,
     stopped,
@@ -336,7 +336,7 @@ function deletedView(
   const { spec, generation } = order;
   return {
     name: spec.name,
-    spec: withShownStop(spec),
+    spec: withShownCutOff(spec),
     generation,
     revision: 0,
     stopped: !isUnreadable,

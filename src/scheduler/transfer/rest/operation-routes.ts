@@ -20,6 +20,7 @@ import { runSchedule } from "../../commands/workers/run-schedule.ts";
 import { signalWorker } from "../../commands/workers/signal-worker.ts";
 import { specOfRequest } from "../../commands/workers/spec-of-request.ts";
 import { readClusterState } from "../../planner/state/cluster-state.ts";
+import { withoutShownCutOff } from "../../shared/changes/compat/shown-cut-off.ts";
 import { noSuchWorker } from "../../shared/changes/find-worker.ts";
 import { slotSchema } from "../../shared/model/names.ts";
 import { deliverySchema, signalSchema } from "../../shared/model/signals.ts";
@@ -56,7 +57,10 @@ export function instanceRoutes({ route, now }: RouteContext): void {
   });
 }
 
-export function clusterRoutes(server: TransferServer, { route, callers }: RouteContext): void {
+export function clusterRoutes(
+  server: TransferServer,
+  { route, callers, sentBodies }: RouteContext,
+): void {
   server.post(
     "/manage/apply",
     {
@@ -69,9 +73,14 @@ export function clusterRoutes(server: TransferServer, { route, callers }: RouteC
       },
     },
     async (request) => {
-      const workers = request.body.workers.map((one) => ({ spec: specOfRequest(one) }));
+      const specs = request.body.workers.map((one) => specOfRequest(one));
+      const caller = await callers.of(request);
+      const sent = sentBodies.get(request) as { workers: unknown[] };
+      const workers = [];
+      for (const [at, spec] of specs.entries())
+        workers.push({ spec: await withoutShownCutOff(caller.store, spec, sent.workers[at]) });
       const apply = request.body.dryRun ? previewWorkers : applyAfterPreview;
-      return { workers: (await apply(await callers.of(request), workers)).map(appliedView) };
+      return { workers: (await apply(caller, workers)).map(appliedView) };
     },
   );
 

@@ -30,6 +30,8 @@ export interface RouteContext {
   readonly callers: Callers;
   readonly feeds: WatchFeeds;
   readonly now: () => number;
+  /** The body of each request before validation has filled in its defaults. */
+  readonly sentBodies: WeakMap<object, unknown>;
 }
 
 /** A route's schema and OpenAPI description, with a handler that receives the identified caller. */

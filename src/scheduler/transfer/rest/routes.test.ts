@@ -1,11 +1,12 @@
 import { PassThrough } from "node:stream";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import fastify, { type FastifyInstance } from "fastify";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { tarOf } from "../../../io/archive/testing/archives.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { historyViewSchema, workerViewSchema } from "../../commands/api/api.ts";
 import { PlanWorld } from "../../planner/testing/plan-world.ts";
+import { findWorker } from "../../shared/changes/find-worker.ts";
 import { keys } from "../../shared/model/keys.ts";
 import type { Store } from "../../shared/store/store.ts";
 import { MemoryStore } from "../../shared/store/testing/memory-store.ts";
@@ -350,4 +351,52 @@ test("sets, tests and removes the webhook, and counts its alerts in the metrics"
   expect(metrics.body).toContain("\nportal_webhook_pending_alerts 1\n");
   expect((await call(first, "DELETE", "/manage/webhook")).status).toBe(204);
   expect((await call(first, "GET", "/manage/webhook")).status).toBe(404);
+});
+
+describe("whenCutOff of a web process", () => {
+  const url = "/manage/workers/web";
+  const artifact = { sha256: "1".repeat(64), url: "https://example.com/a.tgz" };
+  const update = { order: "start-first" };
+  const web = { name: "web", run: { shell: "x" }, artifact, expose: { port: 8000 }, update };
+  const create = async (body: object) => (await call(first, "POST", "/manage/create", body)).body;
+  const stored = async () => (await findWorker(store, "web"))?.record;
+
+  test("is shown, and writing it back changes nothing", async () => {
+    const { spec } = await create(web);
+    const before = await stored();
+    expect(spec.whenCutOff).toBe("run-on");
+    expect((await call(first, "GET", `${url}/history`)).body.generations[0].spec).toEqual(spec);
+    for (const [method, path, body] of [
+      ["PUT", url, spec],
+      ["POST", "/manage/create", spec],
+      ["POST", "/manage/apply", { workers: [spec] }],
+      ["POST", `${url}/deploy`, { artifact, settings: spec }],
+    ] as const) {
+      expect((await call(first, method, path, body)).status, path).toBe(200);
+      expect(await stored(), path).toEqual(before);
+    }
+    await call(first, "DELETE", url);
+    await create(spec);
+    expect((await stored())?.spec).toEqual(before?.spec);
+  });
+
+  test("becomes stop if a copy no longer lets instances overlap", async () => {
+    const { spec } = await create(web);
+    const { body } = await call(first, "PUT", url, { ...spec, update: { order: "stop-first" } });
+    expect(body.spec.whenCutOff).toBe("stop");
+  });
+
+  test("can still be set and removed", async () => {
+    const { spec } = await create(web);
+    for (const [base, whenCutOff] of [
+      [spec, "stop"],
+      [spec, "run-on"],
+      [spec, "run-on"],
+      [spec],
+      [web, "run-on"],
+    ]) {
+      await call(first, "PUT", url, { ...base, whenCutOff });
+      expect((await stored())?.spec.whenCutOff).toBe(whenCutOff);
+    }
+  });
 });

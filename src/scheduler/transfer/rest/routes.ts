@@ -57,8 +57,10 @@ export async function transferRoutes(
   const feeds = new WatchFeeds(clock);
   const hostGuard = new HostGuard(options);
   const route = routeAdder(server, callers);
-  const context: RouteContext = { route, callers, feeds, now: () => clock.wallNow() };
+  const sentBodies = new WeakMap<object, unknown>();
+  const context: RouteContext = { route, callers, feeds, sentBodies, now: () => clock.wallNow() };
 
+  server.addHook("preValidation", async (request) => void sentBodies.set(request, request.body));
   server.setValidatorCompiler(zodValidator);
   server.setSerializerCompiler(plainSerializer);
   server.setErrorHandler((error, request, reply) => {

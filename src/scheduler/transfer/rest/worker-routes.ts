@@ -21,6 +21,7 @@ import { workerList, workerView } from "../../commands/view/worker-view.ts";
 import { rollBackWorker } from "../../commands/workers/roll-back.ts";
 import { specOfRequest } from "../../commands/workers/spec-of-request.ts";
 import { readClusterState } from "../../planner/state/cluster-state.ts";
+import { withoutShownCutOff } from "../../shared/changes/compat/shown-cut-off.ts";
 import { noSuchWorker, rejectMissing } from "../../shared/changes/find-worker.ts";
 import {
   type Changed,
@@ -37,7 +38,7 @@ import { errorReplies, namedParams, type RouteContext, replies } from "./route-c
 
 const tags = ["workers"];
 
-export function workerRoutes({ route, now }: RouteContext): void {
+export function workerRoutes({ route, now, sentBodies }: RouteContext): void {
   const show = async (caller: Caller, name: string, reply: FastifyReply): Promise<WorkerView> => {
     const view = workerView(await readClusterState(caller.store), name, now());
     if (!view) return rejectMissing(caller.store, name);
@@ -54,7 +55,8 @@ export function workerRoutes({ route, now }: RouteContext): void {
     body: createRequestSchema,
     response: { ...replies(workerViewSchema, 201), 200: workerViewSchema },
     handle: async (caller, request, reply) => {
-      const spec = specOfRequest(request.body);
+      const requested = specOfRequest(request.body);
+      const spec = await withoutShownCutOff(caller.store, requested, sentBodies.get(request));
       const { isNew } = await createWorker(caller, spec);
       reply.code(isNew ? 201 : 200).header("location", `/manage/workers/${spec.name}`);
       return show(caller, spec.name, reply);
@@ -89,7 +91,8 @@ export function workerRoutes({ route, now }: RouteContext): void {
     response: replies(workerViewSchema),
     handle: async (caller, request, reply) => {
       const { expectedRevision, ...body } = request.body;
-      const spec = specOfRequest(body, request.params.name);
+      const requested = specOfRequest(body, request.params.name);
+      const spec = await withoutShownCutOff(caller.store, requested, sentBodies.get(request));
       await replaceWorker(caller, spec, { expectedRevision: expected(request, expectedRevision) });
       return show(caller, spec.name, reply);
     },

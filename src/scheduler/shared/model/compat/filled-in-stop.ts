@@ -1,7 +1,6 @@
 // Releases up to 0.4.0 fill in `whenCutOff: stop` wherever the field is missing. Such a value cannot
 // be told from one that a user wrote, so it applies. It must not count as a change, though.
 
-import { cutOffPolicy } from "../cut-off-policy.ts";
 import { needsGeneration } from "../spec-changes.ts";
 import type { RequestedSpec } from "../worker-spec.ts";
 
@@ -17,15 +16,6 @@ export function withStoredStop<Spec extends RequestedSpec>(
   const kept = { ...requested, whenCutOff: stored.whenCutOff };
   // The request of a deploy token gets `isolated` only when it is committed.
   return needsGeneration({ isolated: stored.isolated, ...kept }, stored) ? requested : kept;
-}
-
-/**
- * Fills in `stop` for the programs that read it from a view. A web process is left without a value,
- * because a program that wrote either one back would change and restart it.
- */
-export function withShownStop<Spec extends RequestedSpec>(spec: Spec): Spec {
-  if (spec.whenCutOff !== undefined || cutOffPolicy(spec) === "serve-on") return spec;
-  return { ...spec, whenCutOff: "stop" };
 }
 
 /** Removes the `stop` that an earlier command line adds when it writes `stored` back. */
