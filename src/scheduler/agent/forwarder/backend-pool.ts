@@ -15,6 +15,7 @@ import type { Connection, Network } from "../../../io/net/network.ts";
 import type { TunnelClient } from "../../../io/net/tunnel.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { MachineProbe } from "./machine-probe.ts";
+import { ServerTraits } from "./server-traits.ts";
 import type { SpoolSpace } from "./spool.ts";
 import { TrafficHealth } from "./traffic-health.ts";
 
@@ -50,7 +51,8 @@ export interface InstanceRef {
  */
 export interface Upstream {
   readonly connection: Connection;
-  readonly instance: InstanceRef & Pick<Backend, "speaksHttp" | "health" | "isWithdrawn">;
+  readonly instance: InstanceRef &
+    Pick<Backend, "speaksHttp" | "health" | "traits" | "isWithdrawn">;
   /** Closes the connection, or keeps it for `takeIdle` if it is between two exchanges. */
   readonly release: (isReusable?: boolean) => void;
 }
@@ -90,6 +92,7 @@ interface Backend extends InstanceRef {
   /** Users set it at the first HTTP response. */
   speaksHttp?: boolean;
   readonly health: TrafficHealth;
+  readonly traits: ServerTraits;
   /** See `EndpointRecord.isSuspect`. */
   isFrozen?: boolean;
   /** Why the latest dial has failed. */
@@ -125,6 +128,7 @@ export class BackendPool {
   readonly #withdrawn = new Set<Backend>();
   readonly #added = new Wakeup();
   #turn = 0;
+  #asking: Promise<void> | undefined;
 
   constructor(worker: string, dependencies: BackendPoolDependencies) {
     this.#worker = worker;
@@ -146,6 +150,28 @@ export class BackendPool {
     return error ? `no instance accepts connections: ${error}` : "no instance is ready";
   }
 
+  /** Whether a chunked request must wait for its length. See server-traits.ts. */
+  get needsLength(): boolean {
+    return [...this.#ready.values()].some(({ traits }) => traits.needsLength);
+  }
+
+  /** Asks an instance for a response, unless a ready one has sent any. Concurrent calls share the request. */
+  async learnTraits(host: string): Promise<void> {
+    if ([...this.#ready.values()].some(({ traits }) => traits.isKnown)) return;
+    const ask = async () => {
+      const upstream = await this.connect({
+        isCancelled: () => false,
+        onWithdrawn() {},
+        onLost() {},
+      });
+      await upstream?.instance.traits.ask(upstream.connection, host, this.#dependencies.clock);
+      upstream?.release();
+      this.#asking = undefined;
+    };
+    this.#asking ??= ask();
+    await this.#asking;
+  }
+
   /** Sets the address of a ready instance, or withdraws the instance if `address` is undefined. */
   set(instance: InstanceRef, address: Target | undefined, lingers = false): void {
     const { id } = instance;
@@ -154,8 +180,11 @@ export class BackendPool {
     this.#ready.delete(id);
     if (address) {
       const unused = { isWithdrawn: false, failures: 0, suspectUntilMs: 0, lastTurn: 0 };
-      const health = new TrafficHealth(this.#dependencies.clock);
-      this.#ready.set(id, { ...instance, address, health, links: new Set(), idle: [], ...unused });
+      const seen = {
+        health: new TrafficHealth(this.#dependencies.clock),
+        traits: new ServerTraits(),
+      };
+      this.#ready.set(id, { ...instance, address, ...seen, links: new Set(), idle: [], ...unused });
       this.#added.wake();
     }
     if (!before) return;

@@ -14,8 +14,8 @@
 // crashes instances does not crash all of them.
 //
 // Slow clients. A site holds a request until its body is complete (`SiteRequest.hold`), and a
-// response is read ahead of a slow client. Both depend only on the settings and on the message
-// itself. A response of unknown length, which may be a stream, is never delayed.
+// response is read ahead of a slow client. A response of unknown length, which may be a stream, is
+// never delayed.
 //
 // Every event updates the state and then calls `#advance`, which derives all further actions from
 // it. An ordinary request thus needs neither a promise nor a timer.
@@ -239,6 +239,12 @@ export class ForwardedConnection {
     } else this.#send(site.requestHead());
   }
 
+  async #streamOrHold(site: SiteRequest): Promise<void> {
+    if ((await site.extendHold()) || this.#site !== site || this.#phase !== "holding") return;
+    this.#phase = "waiting";
+    this.#advance();
+  }
+
   #refuseRequest(status: number): void {
     const { partialHead, problem } = this.#requests;
     this.#trace ??= partialHead && this.#dependencies.route?.(partialHead).trace;
@@ -352,6 +358,8 @@ export class ForwardedConnection {
     this.#responses.expectBody(length);
     this.#trace?.respond(status);
     upstream.instance.speaksHttp ||= !isUpgrade;
+    const isDuplex = !this.#requests.isBetween && !Number.isFinite(length);
+    if (site && !isUpgrade) upstream.instance.traits.note(response, keepsAlive, isDuplex);
     // A server that closes the connection unasked may serve no other client until then.
     this.#toClient.mayGrow = !isUpgrade && !keepsAlive && (this.isSite || this.#keepsClient);
     if (site) {
@@ -384,8 +392,9 @@ export class ForwardedConnection {
 
   #finishExchange(): boolean {
     if (this.#phase !== "answered") return false;
-    if (this.#trace && this.#site?.hold === "stream" && !this.#requests.isBetween)
-      this.#trace.cause ??= causes.unreadBody;
+    if (this.#trace && this.#heldChunks && !this.#requests.isBetween)
+      this.#trace.cause ??=
+        this.#site?.hold === "stream" ? causes.unreadBody : causes.unreadLargeBody;
     this.#trace?.end();
     if (!this.#keepsClient && this.#toClient.isEmpty) this.#client.end();
     // An instance that has answered early may still want the body.
@@ -492,7 +501,8 @@ export class ForwardedConnection {
       if (!this.#waits.tick(stepMs, wait, this.#site?.settings.responseTimeoutMs)) return;
       if (wait === "reader" && this.#trace) this.#trace.cause ??= causes.slowReader;
       if (wait === "reader" || wait === "close") this.destroy();
-      else if (wait === "upload" || wait === "stream") this.#phase = "waiting";
+      else if (wait === "upload") this.#phase = "waiting";
+      else if (wait === "stream") void this.#streamOrHold(this.#site as SiteRequest);
       else if (wait === "slowReader") this.#toClient.mayGrow = true;
       else if (wait === "request" || !this.isSite) this.#end();
       else this.#fail(wait === "response" ? failures.slowResponse : failures.slowRequest);

@@ -59,6 +59,8 @@ export const causes = {
   slowReader: "the visitor stopped reading the response",
   unreadBody:
     "the app responded without reading a chunked body; if it needs Content-Length, set streamRequests to false",
+  unreadLargeBody:
+    "the app responded without reading a chunked body that was too large to get a Content-Length",
 } as const;
 
 function badGateway(cause: string): Failure {

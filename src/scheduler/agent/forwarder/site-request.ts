@@ -93,7 +93,7 @@ export class SiteRequest {
   /** The protocol to which the instance may switch, or "". */
   readonly upgrade: string;
   /** How the request waits for its body, or undefined if it goes to an instance at once. */
-  readonly hold: Wait | undefined;
+  hold: Wait | undefined;
   readonly expectsContinue: boolean;
   /** The instance of another generation that is being asked for a missing file. */
   probe: InstanceRef | undefined;
@@ -111,13 +111,21 @@ export class SiteRequest {
     this.settings = site.settings;
     this.session = site.sessions?.sessionOf(visitor.address, headerOf(request, "cookie"));
     this.upgrade = upgradeOf(request);
-    this.hold = holdOf(request, site.settings);
+    this.hold = holdOf(request, site);
     this.expectsContinue =
       !!request.length && request.isHttp11 && /^100-continue$/i.test(headerOf(request, "expect"));
     this.#request = request;
     this.#visitor = visitor;
     this.#isFromCaddy = isFromCaddy;
     this.#mayCompress = isFromCaddy && site.rules?.compresses === true;
+  }
+
+  /** Ends the short wait for a chunked body. Resolves to true if the request must wait for all of it. */
+  async extendHold(): Promise<boolean> {
+    this.hold = "rest";
+    await this.pool.learnTraits(headerOf(this.#request, "host"));
+    if (!this.pool.needsLength) this.hold = "stream";
+    return this.hold === "rest";
   }
 
   /** Returns the head for the instance. */
@@ -227,14 +235,17 @@ export function isDroppedTrailer(part: Buffer | string): boolean {
 /**
  * A held body keeps a slow client from occupying the app, and lets a chunked one arrive with its
  * length. No header says whether a chunked body is an upload or a stream that needs responses in
- * between. Unless the site's setting decides, it is therefore held only for a short time.
+ * between. Unless the site's setting or its kind of server decides, it is therefore held only for a
+ * short time.
  */
-function holdOf(request: Head, { streamRequests }: Site): Wait | undefined {
+function holdOf(request: Head, { settings, pool }: ServedSite): Wait | undefined {
+  const { streamRequests } = settings;
   const { length } = request;
   if (!length || streamRequests) return undefined;
   if (length !== "chunked" && length > maxSpooledBytes) return undefined;
   if (streamRequests === false) return "rest";
   if (length !== "chunked") return "upload";
+  if (pool.needsLength) return "rest";
   // A body with a length cannot have trailers.
   return headerOf(request, "trailer") ? undefined : "stream";
 }

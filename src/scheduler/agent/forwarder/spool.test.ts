@@ -99,12 +99,14 @@ describe.each(siteWays)("a request's body through a %s", (way) => {
     [3_000, `${chunkedPost}3\r\none\r\n`],
     [60_000, `${head("POST /", "Content-Length: 9")}one`],
   ])("after a pause of %i ms, it continues as a stream: %j", async (pauseMs, start) => {
-    const { door, ping, connections } = await open(way, true, echo);
+    const { door, ping, instance } = await open(way, !start.includes("chunked"), echo);
+    const methods: unknown[] = [];
+    instance.server.on("request", ({ method }) => methods.push(method));
     const client = door.raw(start);
     await ping();
     door.clock.advance(pauseMs);
     await ping();
-    expect(connections()).toBe(3);
+    expect(methods).toEqual(["GET", "GET"]);
     door.clock.advance(500);
     expect(await readUntil(client, /one\r\n/)).toContain(" 200 ");
   });
