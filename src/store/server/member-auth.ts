@@ -1,11 +1,10 @@
-// Assembles a member's authentication: the configured token type, the password workers, the Auth
-// service and its interceptor.
+// Assembles a member's authentication: the configured token type, the password workers and the Auth
+// service.
 
 import { hasNativeCrc32c } from "../../base/encoding/crc32c.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { AuthGuard } from "../api/auth/auth-guard.ts";
 import { AuthService } from "../api/auth/auth-service.ts";
 import { Callers } from "../api/auth/callers.ts";
 import { JwtSigner } from "../api/auth/jwt-signer.ts";
@@ -23,7 +22,6 @@ const logLinesPerSecond = 10;
 
 export interface MemberAuth {
   readonly callers: Callers;
-  readonly guard: AuthGuard;
   readonly service: AuthService;
   close(): void;
 }
@@ -65,7 +63,6 @@ export function memberAuth(
   const dependencies = { replica, callers, passwords, tokens, log, relay };
   return {
     callers,
-    guard: new AuthGuard(callers),
     service: new AuthService({ bcryptCost }, dependencies),
     close: () => {
       tokens.close();
@@ -86,8 +83,14 @@ function tokenKind(
   if (auth.token.kind !== "simple") return noTokenProvider;
   const appliedIndex = () => replica.appliedIndex;
   const sendsAway = () => replica.service.sendsAway;
+  const whenCaughtUp = (onReadable: () => void) => replica.readIndex({ onReadable, fail() {} });
   const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * member.electionTimeoutMs };
-  return new SimpleTokenProvider(options, { ...dependencies, appliedIndex, sendsAway });
+  return new SimpleTokenProvider(options, {
+    ...dependencies,
+    appliedIndex,
+    sendsAway,
+    whenCaughtUp,
+  });
 }
 
 /** Unauthenticated clients can trigger these warnings, so their rate is limited. */

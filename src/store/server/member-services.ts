@@ -24,6 +24,7 @@ import { MaintenanceService } from "../api/admin/maintenance-service.ts";
 import { scrubHandler } from "../api/admin/scrub-handler.ts";
 import { AuditLog } from "../api/audit/audit-log.ts";
 import { CallAudit } from "../api/audit/call-audit.ts";
+import { AuthGuard } from "../api/auth/auth-guard.ts";
 import type { CallerSource, Callers } from "../api/auth/callers.ts";
 import type { PostToPeer } from "../api/auth/login-relay.ts";
 import { ClusterGuard } from "../api/cluster-guard.ts";
@@ -122,7 +123,7 @@ export function memberServices(
   const guards = [
     new ServiceGuard(replica, clock),
     guard,
-    auth.guard,
+    new AuthGuard(callers, writeOrder),
     crossSite,
     ...(rules ? [rules.guard] : []),
     writeOrder,

@@ -24,10 +24,18 @@ import {
 import { type MethodRules, rulesOf } from "../rpc-methods.ts";
 import type { Callers } from "./callers.ts";
 
+/** Keeps the place of a held write among those of its connection. See kv/write-order.ts. */
+interface WriteHolds {
+  hold(call: RawUnaryCall): boolean;
+  release(call: RawUnaryCall): void;
+}
+
 export class AuthGuard implements ServerInterceptor {
   readonly #callers: Callers;
+  readonly #writeOrder: WriteHolds | undefined;
 
-  constructor(callers: Callers) {
+  constructor(callers: Callers, writeOrder?: WriteHolds) {
+    this.#writeOrder = writeOrder;
     this.#callers = callers;
   }
 
@@ -40,7 +48,7 @@ export class AuthGuard implements ServerInterceptor {
       handler(call, message, start, end);
     };
     return (call, message, start, end) => {
-      if (callers.isUndecided(call)) this.#serveLater(call, serve, message, start, end);
+      if (callers.isUndecided(call)) void this.#serveLater(call, serve, message, start, end);
       else if (rule === "handler") handler(call, message, start, end);
       else serve(call, message, start, end);
     };
@@ -85,22 +93,23 @@ export class AuthGuard implements ServerInterceptor {
     }
   }
 
-  #serveLater(
+  async #serveLater(
     call: RawUnaryCall,
     serve: RawUnaryHandler,
     message: Buffer,
     start: number,
     end: number,
-  ): void {
-    this.#callers
-      .whenDecided(call)
-      .then(() => {
-        if (!call.cancelled) serve(call, message, start, end);
-      })
-      .catch((error: unknown) => {
-        const status = statusOfError(error);
-        call.fail(status.code, status.message, status.metadata);
-      });
+  ): Promise<void> {
+    const blocksOthers = this.#writeOrder?.hold(call);
+    try {
+      await this.#callers.whenDecided(call, blocksOthers);
+      if (!call.cancelled) serve(call, message, start, end);
+    } catch (error) {
+      const status = statusOfError(error);
+      call.fail(status.code, status.message, status.metadata);
+    }
+    // This must follow `serve` synchronously, or it could end a hold that the handler has begun since.
+    this.#writeOrder?.release(call);
   }
 }
 

@@ -237,12 +237,13 @@ export class Callers implements CallerSource {
    * Resolves when the call's token has been validated or rejected. Rejects with a `StatusError` if
    * too many calls are waiting.
    */
-  whenDecided(call: Call & Pick<ServerCall, "cancelled">): Promise<void> {
+  whenDecided(call: Call & Pick<ServerCall, "cancelled">, blocksOthers = false): Promise<void> {
     const { token } = this.#credentialsOf(call.headers);
     if (token === undefined) return Promise.resolve();
     const sender = senderOf(call.peer.address);
     return this.#dependencies.tokens.whenDecided(token, {
       sender,
+      blocksOthers,
       isWanted: () => !call.cancelled,
     });
   }

@@ -2,6 +2,9 @@
 // the same token from that seed and the log index. A lagging member learns a token late, so a call
 // whose token refers to an unapplied entry waits for a limited time. A member that sends its clients
 // away does so with those calls too.
+//
+// A token is issued only after its entry is committed, so a write waits only until the member has caught
+// up. Otherwise a token from before a restore would hold up its connection's writes for the whole time.
 
 import { randomInt } from "node:crypto";
 import { repeat } from "../../../base/async/repeat.ts";
@@ -9,7 +12,7 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { EtcdErrors, outOfService, toStatusError } from "../../../wire/errors.ts";
 import type { AuthChange, AuthStore } from "../../auth/auth-store.ts";
 import { type SimpleToken, SimpleTokens } from "./simple-tokens.ts";
-import type { TokenProvider } from "./token-provider.ts";
+import type { TokenProvider, TokenRequester } from "./token-provider.ts";
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const seedLength = 16;
@@ -31,6 +34,8 @@ export interface SimpleTokenDependencies {
   readonly clock: Clock;
   readonly appliedIndex: () => number;
   readonly sendsAway?: () => boolean;
+  /** Calls back once the member has applied all entries that are committed now, or never if that fails. */
+  readonly whenCaughtUp?: (onCaughtUp: () => void) => void;
 }
 
 interface Waiter {
@@ -70,7 +75,7 @@ export class SimpleTokenProvider implements TokenProvider {
     );
   }
 
-  whenDecided(token: string, { isWanted }: { readonly isWanted?: () => boolean }): Promise<void> {
+  whenDecided(token: string, { isWanted, blocksOthers }: Partial<TokenRequester>): Promise<void> {
     if (this.#waiters.size >= maxWaiters) {
       return Promise.reject(toStatusError(EtcdErrors.tooManyRequests));
     }
@@ -79,14 +84,16 @@ export class SimpleTokenProvider implements TokenProvider {
     this.#polls ??= repeat(clock, pollMs, () => this.#poll());
     return new Promise((resolve, reject) => {
       const index = indexOf(token);
-      this.#waiters.add({
+      const waiter = {
         token,
         index,
         untilMs,
         isWanted: isWanted ?? (() => true),
         resolve,
         reject,
-      });
+      };
+      this.#waiters.add(waiter);
+      if (blocksOthers) this.#dependencies.whenCaughtUp?.(() => this.#end(waiter));
     });
   }
 

@@ -18,7 +18,7 @@ export interface TokenProvider {
    * Resolves when the token has been validated or rejected, or after a timeout. Rejects with a
    * `StatusError` if too many calls are waiting.
    */
-  whenDecided(token: string, requester: Requester): Promise<void>;
+  whenDecided(token: string, requester: TokenRequester): Promise<void>;
   /**
    * Returns the seed that a login's log entry carries, from which members derive the token. Returns
    * "" if they need none.
@@ -30,6 +30,11 @@ export interface TokenProvider {
    */
   issue(user: string, logged: string): Promise<string>;
   close(): void;
+}
+
+export interface TokenRequester extends Requester {
+  /** Whether other calls wait behind this one. */
+  readonly blocksOthers?: boolean;
 }
 
 /**

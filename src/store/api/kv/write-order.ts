@@ -1,6 +1,7 @@
 // Makes the writes of a connection enter the log in the order of their arrival, as the member announces
-// to its clients. A handler normally proposes at once, but a large transaction is first checked in
-// slices. The later writes of its connection wait here meanwhile. They are bounded as calls in flight.
+// to its clients. A write is normally proposed at once, but a new token is first verified, and a large
+// transaction is first checked in slices. The later writes of its connection wait here meanwhile. They are
+// bounded as calls in flight.
 
 import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
 import type {
@@ -9,43 +10,59 @@ import type {
   ServerInterceptor,
 } from "../../../rpc/grpc/server-types.ts";
 import type { MethodInfo } from "../../../rpc/grpc/types.ts";
-import { failCallOnThrow } from "../failed-calls.ts";
+import { failWith } from "../failed-calls.ts";
 
 const orderedPaths = /^\/etcdserverpb\.(KV\/(Put|DeleteRange|Txn)|Lease\/LeaseRevoke)$/;
 
+/** A write that only waits for earlier ones is the function that serves it. */
+type Turn = "held" | "running" | (() => void);
+
 /** This must be the innermost interceptor. */
 export class WriteOrder implements ServerInterceptor {
-  /** The waiting writes of each connection that is held. */
-  readonly #held = new Map<unknown, Map<RawUnaryCall, () => void>>();
+  /** The writes of each connection that has a held one, in the order of their arrival. */
+  readonly #queues = new Map<unknown, Map<RawUnaryCall, Turn>>();
 
   readonly wrapUnary = (method: MethodInfo, handler: RawUnaryHandler): RawUnaryHandler => {
     if (!orderedPaths.test(method.path)) return handler;
-    const serveLater = failCallOnThrow(handler);
     return (call, message, start, end) => {
-      const waiting = this.#held.size > 0 && this.#held.get(connectionOf(call));
-      if (!waiting) return handler(call, message, start, end);
-      waiting.set(call, () => serveLater(call, message, start, end));
-      call.onCancel = () => void waiting.delete(call);
+      const queue = this.#queues.size > 0 && this.#queues.get(connectionOf(call));
+      if (!queue) return handler(call, message, start, end);
+      queue.set(call, () => handler(call, message, start, end));
+      call.onCancel = () => void queue.delete(call);
     };
   };
 
-  /** Makes the later writes of the call's connection wait until `release`. */
-  hold(call: RawUnaryCall): void {
+  /** Makes the later writes of a write's connection wait until `release`. Returns false for other calls. */
+  hold(call: RawUnaryCall): boolean {
+    if (!orderedPaths.test(call.method.path)) return false;
     const connection = connectionOf(call);
-    if (!this.#held.has(connection)) this.#held.set(connection, new Map());
+    const queue = this.#queues.get(connection) ?? new Map<RawUnaryCall, Turn>();
+    this.#queues.set(connection, queue.set(call, "held"));
+    return true;
   }
 
-  /** Serves the waiting writes, until one of them holds the connection again. */
+  /**
+   * Ends a hold, and serves the waiting writes up to the next held one. The call is among them if it has
+   * reached this interceptor during the hold.
+   */
   release(call: RawUnaryCall): void {
     const connection = connectionOf(call);
-    const waiting = this.#held.get(connection);
-    if (!waiting) return;
-    this.#held.delete(connection);
-    for (const [next, serve] of waiting) {
-      waiting.delete(next);
-      serve();
-      if (this.#held.has(connection)) return void this.#held.set(connection, waiting);
+    const queue = this.#queues.get(connection);
+    if (!queue) return;
+    if (queue.get(call) === "held") queue.delete(call);
+    for (const [next, turn] of queue) {
+      if (typeof turn === "string") return;
+      queue.set(next, "running");
+      next.onCancel = undefined;
+      try {
+        turn();
+      } catch (error) {
+        failWith(next, error);
+      }
+      if (queue.get(next) === "held") return;
+      queue.delete(next);
     }
+    this.#queues.delete(connection);
   }
 }
 
