@@ -305,3 +305,27 @@ test("refuses an unknown meaning of hidden", async () => {
   const put = client.typed("", Seat).put("k", ann, { hidden: true as never });
   await expect(put).rejects.toMatchObject({ reason: "invalidArgument" });
 });
+
+describe("a view's default for hidden", () => {
+  const copy = (team: Any) => ({ ...structuredClone(team), list: [eve] });
+
+  test.each<[string, (view: View, options?: Any) => Promise<unknown>]>([
+    ["put", async (view, options) => view.put("k", copy(await view.get("k")), options)],
+    ["update", (view, options) => view.update("k", copy, options)],
+    ["updateAll", (view, options) => view.updateAll(["k"], (all) => all.map(copy), options)],
+  ])("applies to %s, unless the call overrides it", async (_, write) => {
+    for (const hidden of ["keep", "drop"] as const) {
+      for (const options of [undefined, {}, { hidden: "keep" }, { hidden: "drop" }]) {
+        await store("k", { lead: fullAnn, list: [], secret: 1 });
+        await write(client.typed("", Team, { hidden }), options);
+        const keeps = (options?.hidden ?? hidden) === "keep";
+        const rest = keeps ? { lead: fullAnn, secret: 1 } : { lead: ann };
+        expect([await stored("k"), warnings]).toEqual([{ ...rest, list: [eve] }, 0]);
+      }
+    }
+  });
+
+  test("must be valid", () => {
+    expect(() => client.typed("", Team, { hidden: "kept" as Any })).toThrow(/hidden.*"keep"/);
+  });
+});

@@ -41,6 +41,8 @@ import * as tree from "./value-tree.ts";
 export interface TypedOptions {
   /** Makes `list`, `watch` and `live` report an invalid stored value here and skip it. */
   readonly onInvalid?: (error: InvalidValueError) => void;
+  /** The default of `hidden` for the view's `put`, `update` and `updateAll`. A call's option overrides it. */
+  readonly hidden?: "keep" | "drop";
 }
 
 /** Controls what a typed write does with stored data that the schema hides. */
@@ -100,7 +102,7 @@ interface Update extends Pick<Write, "hidden"> {
 
 const rules = clientOptionRules<TypedOptions>(
   "typed",
-  { onInvalid: Kind.function },
+  { onInvalid: Kind.function, hidden: Kind.oneOf("keep", "drop") },
   { ttl: { text: "pass ttlMs to each put", isFatal: () => true } },
 );
 
@@ -112,6 +114,7 @@ export class TypedKeys<Value, Input = Value> {
   readonly #prefix: string;
   readonly #schema: StandardSchemaV1;
   readonly #onInvalid: TypedOptions["onInvalid"];
+  readonly #hidden: TypedOptions["hidden"];
   readonly #client: KeyAccess;
   readonly #caller: Caller;
   readonly #fullPrefix: string;
@@ -131,7 +134,9 @@ export class TypedKeys<Value, Input = Value> {
     checkSchema(`The schema of "${prefix}"`, schema ?? null);
     this.#prefix = prefix;
     this.#schema = schema;
-    this.#onInvalid = rules.read(options)?.onInvalid;
+    const checked = rules.read(options);
+    this.#onInvalid = checked?.onInvalid;
+    this.#hidden = checked?.hidden;
     this.#caller = dependencies.caller;
   }
 
@@ -147,7 +152,7 @@ export class TypedKeys<Value, Input = Value> {
    */
   async put(key: string, value: Input, options?: TypedPutOptions): Promise<PutResult> {
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
-    const [hidden, call] = splitOptions(withoutIndex(options, arguments[3]));
+    const [hidden = this.#hidden, call] = splitOptions(withoutIndex(options, arguments[3]));
     const fresh = run(this.#named("write", key, encoder.encodeInput(this.#schema, value)));
     const name = this.#fullPrefix + key;
     const reads = tree.branchesOf(value).flatMap((one) => rootOf(this.#origins.get(one)) ?? []);
@@ -259,7 +264,7 @@ export class TypedKeys<Value, Input = Value> {
     updater: MultiUpdater<Value, Input>,
     options?: UpdateOptions & TypedWriteOptions,
   ): Promise<UpdateResult<readonly (Value | undefined)[]>> {
-    const [hidden, call] = splitOptions(options);
+    const [hidden = this.#hidden, call] = splitOptions(options);
     // The result is decoded before the write, so that a schema cannot fail an update that took effect.
     const current: (Value | undefined)[] = [];
     const change = (pairs: Pairs) => run(this.#change({ keys, updater, hidden, current }, pairs));
