@@ -325,6 +325,13 @@ describe("a view's default for hidden", () => {
     }
   });
 
+  test("does not silence the warning for a value that is put under another key", async () => {
+    await store("k", { lead: fullAnn, list: [], secret: 1 });
+    const view = client.typed("", Team, { hidden: "keep" });
+    await view.put("moved", (await view.get("k")) as Any);
+    expect([await stored("moved"), warnings]).toEqual([{ lead: ann, list: [] }, 1]);
+  });
+
   test("must be valid", () => {
     expect(() => client.typed("", Team, { hidden: "kept" as Any })).toThrow(/hidden.*"keep"/);
   });

@@ -166,6 +166,8 @@ export class TypedKeys<Value, Input = Value> {
       if (!hidden && sample && tree.holds(value, sample)) this.#warn(key, sample);
       return this.#client.kv.putRevised(key, fresh, call);
     }
+    // A view's default does not show that the caller accepts the loss of another key's hidden data.
+    if (!own && !options?.hidden) this.#warn(key, reads[0]?.hidden.find(tree.isStripped));
     const mergeWith = (root: Source, one: unknown) =>
       merge(this.#origins, { isPut: true, hidden, roots: [root], values: [one] })(0);
     // The caller may change the value while the put waits.
@@ -338,7 +340,7 @@ export class TypedKeys<Value, Input = Value> {
     if (!dropped || this.#hasWarned) return;
     this.#hasWarned = true;
     emitAsWarning(
-      `A write of ${JSON.stringify(this.#prefix + key)} drops stored data that the schema hides, in ${dropped.path.join(".") || "the value"}. Pass { hidden: "keep" } for an edit of the same record, or { hidden: "drop" } for a replacement`,
+      `A write of ${JSON.stringify(this.#prefix + key)} drops stored data that the schema hides, in ${dropped.path.join(".") || "the value"}. Pass { hidden: "keep" } for an edit of the same record, or { hidden: "drop" } for a replacement. To move a record, use updateAll`,
     );
   }
 
