@@ -15,10 +15,7 @@
 //
 // A write that waits for a silent member or for application code would stop the line for all keys. It is
 // stalled instead: the line no longer waits for it, or for the calls behind it in its lanes.
-//
-// Application code may itself read, so a new read passes every turn that waits for such code, even
-// indirectly. A function can thus wait only for functions that start after it, which rules out a cycle.
-// A read that was called before the code started cannot be its own, and keeps its place.
+// `Stalls` also lets the reads pass that such code may have called.
 //
 // Invariant: a write is never sent, or sent again, after a later write of its key may have taken effect.
 // `overlapBurst` makes the only exception.
@@ -27,6 +24,7 @@ import { Status } from "../../base/status.ts";
 import { PortalError } from "../errors.ts";
 import { type Lane, Lanes } from "./lanes.ts";
 import { overlapBurst } from "./overlap-burst.ts";
+import { Stalls } from "./stalls.ts";
 import { type Access, type Flight, type Stall, Turn } from "./turn.ts";
 
 /** The limit of unfinished calls. Further ones fail. */
@@ -62,6 +60,7 @@ export class CallOrder {
    * turn joins them only when a second call is made.
    */
   #lone: Turn | undefined;
+  readonly #stalls = new Stalls((turn) => this.#wake(turn));
   /** The number of running functions, and the position at which the latest one started. */
   readonly #functions = { running: 0, startedAt: 0 };
   /** The result of `collectWrites`, while it runs. */
@@ -183,10 +182,12 @@ export class CallOrder {
       turn.state = "cleared";
       return;
     }
+    this.#stalls.forget(turn);
     const cleared = turn.unclearedWrites === 0 ? [turn] : [];
     for (const one of cleared) {
       one.state = "cleared";
-      for (const other of one.earlier.splice(0)) one.unfollow(other);
+      for (const other of one.earlier) one.unfollow(other);
+      one.earlier.length = 0;
       for (const lane of [...one.written, ...one.read]) this.#lanes.leave(lane, one);
       for (const other of one.later) {
         other.unfollow(one);
@@ -212,25 +213,21 @@ export class CallOrder {
 
   /** Stalls a turn and those that wait for it, until the returned function is called. */
   stall(turn: Turn, kind: Stall): () => void {
-    const stalled = turn.countStall(kind, 1);
-    const passed = new Map<Turn, Set<Turn>>();
-    for (const one of stalled)
-      for (const read of one.later)
-        if (read.isRead && passesCode(read, one, read.passesUpTo))
-          passed.set(read, (passed.get(read) ?? new Set<Turn>()).add(one));
-    for (const [read, others] of passed) {
-      read.followOrPass(others, (other) => passesCode(read, other, read.passesUpTo));
-      this.#wake(read);
-    }
+    const end = this.#stalls.add(turn, kind);
     this.#advance();
-    return () => void turn.countStall(kind, -1);
+    return end;
+  }
+
+  /** Reports whether a turn waits for a running function, even indirectly. */
+  waitsForFunction(turn: Turn): boolean {
+    if (turn.earlier.length > 0) this.#stalls.count("function");
+    return turn.delays.function > 0 || turn.stalls.function > 0;
   }
 
   #joinLanes(turn: Turn): void {
     const { reads = [], writes = [] } = turn.access;
-    if (this.#functions.running > 0) turn.passesUpTo = this.#functions.startedAt;
-    const conflicts = this.#conflictsOf(turn.access);
-    turn.followOrPass(conflicts, (other) => passesCode(turn, other, turn.position));
+    const { running, startedAt } = this.#functions;
+    this.#stalls.place(turn, this.#conflictsOf(turn.access), running > 0 ? startedAt : undefined);
     for (const other of turn.earlier) other.hasLaterWrite ||= writes.length > 0;
     for (const keys of writes) turn.written.push(this.#lanes.join(keys));
     // A range can take long to read, so its reader does not delay later writes.
@@ -300,8 +297,10 @@ export class CallOrder {
   #advance(): void {
     const line = this.#line;
     const isNext = (turn?: Turn) => turn?.state === "waiting" && !turn.isAside;
-    while (this.#head <= this.position && !isNext(line.get(this.#head)))
-      this.#wake(line.get(this.#head++));
+    do {
+      while (this.#head <= this.position && !isNext(line.get(this.#head)))
+        this.#wake(line.get(this.#head++));
+    } while (line.get(this.#head)?.earlier.length && this.#stalls.count("line"));
     const wasKept = this.#keepsLine;
     this.#keepsLine = this.#keepsOrder() !== false;
     if (wasKept && !this.#keepsLine) for (const turn of line.values()) this.#wake(turn);
@@ -331,17 +330,6 @@ export class CallOrder {
     turn.calls += step;
     return turn.calls;
   }
-}
-
-/**
- * Reports whether `turn` passes `other`, because that waits for code which may have called `turn`. For
- * functions, this applies only to the turns up to `maxPosition`. A release passes no plain write.
- */
-function passesCode({ access }: Turn, other: Turn, maxPosition: number): boolean {
-  const passesFunction = other.stalls.function > 0 && other.position <= maxPosition;
-  if (access.heldSince !== undefined) return passesFunction && other.access.kind === "update";
-  const passesSchema = other.stalls.schema > 0 && !access.followsChecks;
-  return access.kind === "read" && (passesFunction || passesSchema);
 }
 
 function isBusy(lane: Lane<Turn>): boolean {

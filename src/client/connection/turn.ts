@@ -1,7 +1,7 @@
 // A call's place in `CallOrder`. Turns form an acyclic graph, whose edges say which call waits for which.
 //
 // Invariant: for each kind of stall, a turn counts its own stalls and the stalled turns that it directly
-// waits for. The count is therefore positive exactly while some chain of waits leads to a stall.
+// waits for. The count is therefore positive exactly while some chain of waits leads to a counted stall.
 
 import type { Keys, Lane } from "./lanes.ts";
 
@@ -44,8 +44,6 @@ export class Turn {
   readonly stalls = { function: 0, schema: 0, line: 0 };
   /** True once the line has stopped waiting for the turn. The turn still waits for the line before it. */
   isAside = false;
-  /** A read also passes the functions that start later, if their updates have at most this position. */
-  passesUpTo = 0;
   unclearedWrites = 0;
   /** The number of unfinished calls that share the turn. */
   calls = 0;
@@ -108,6 +106,8 @@ export class Turn {
 
   #countEdge(other: Turn, step: 1 | -1): void {
     if (!this.isRead && !other.isRead) this.unclearedWrites += step;
-    for (const kind of stallKinds) if (other.stalls[kind] > 0) this.countStall(kind, step);
+    const { stalls } = other;
+    if (stalls.function + stalls.schema + stalls.line === 0) return;
+    for (const kind of stallKinds) if (stalls[kind] > 0) this.countStall(kind, step);
   }
 }

@@ -5,6 +5,7 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { Turn } from "../connection/turn.ts";
 import { type Client, type KeyValue, op, prefix } from "../index.ts";
 import { describeStores } from "../testing/test-stores.ts";
 
@@ -51,6 +52,14 @@ describeStores("functions/", (store) => {
     const numbers = (await Promise.all(orders)).map(({ current }) => Number(current[1]?.text));
     expect(numbers).toEqual(times(8, (at) => at + 1));
     expect(reserve).toHaveBeenCalledTimes(8);
+  });
+
+  test("a queue of functions is not visited once for each of them", async () => {
+    const client = connect();
+    using visit = vi.spyOn(Turn.prototype, "countStall");
+    const calls = times(50, () => [client.update("k", () => sleep(2, "1")), client.put("k", "2")]);
+    await Promise.all(calls.flat());
+    expect(visit.mock.results.flatMap(({ value }) => value).length).toBeLessThan(500);
   });
 
   test("functions that read each other's keys run at the same time", async () => {

@@ -168,7 +168,7 @@ export class UpdateCall {
     // A write that was called before the first `await` is certainly the function's own. If it waits for
     // another function, that one may in turn wait for a later write of these keys.
     const mayWaitForItself = ownWrites.some(
-      (write) => write === turn || (write.stalls.function > 0 && turn.hasLaterWrite),
+      (write) => write === turn || (turn.hasLaterWrite && order.waitsForFunction(write)),
     );
     if (mayWaitForItself || !this.place) this.leave();
     return attempt;
