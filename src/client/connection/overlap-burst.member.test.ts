@@ -40,6 +40,13 @@ describeStores("burst/", (store) => {
     "puts and deletes": (client, at) => (at % 2 ? client.put("k", `${at}`) : client.delete("k")),
     "puts and a few updates": (client, at) =>
       at % 40 === 20 ? client.update("k", () => `${at}`) : client.put("k", `${at}`),
+    "puts that keep their lease": (client, at) => client.put("k", `${at}`, { ignoreLease: at > 0 }),
+    "transactions with the same fence": (client, at) =>
+      client
+        .txn()
+        .when(compare.missing("stop"))
+        .do(op.put("k", `${at}`))
+        .commit(),
     transactions: (client, at) =>
       client
         .txn()
@@ -86,6 +93,18 @@ describeStores("burst/", (store) => {
         .commit();
     const [, saved] = await Promise.all([burst("a"), save(), burst("b")]);
     expect(saved.succeeded).toBe(true);
+  });
+
+  test("a burst of transactions whose condition depends on their order keeps it", async () => {
+    const { client } = connect(() => 1_000);
+    const claim = (at: number) =>
+      client
+        .txn()
+        .when(compare.version("k", "<", 20))
+        .do(op.put("k", `${at}`))
+        .commit();
+    const results = await Promise.all(times(50, claim));
+    expect(results.map(({ succeeded }) => succeeded)).toEqual(times(50, (at) => at < 20));
   });
 
   test("a burst that fits into its time limit keeps its order, even after a pause", async () => {

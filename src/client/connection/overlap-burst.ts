@@ -11,7 +11,8 @@
 // Skipping the overwritten values would keep the order too, but would acknowledge writes that no watcher
 // sees and that the server might have refused.
 
-import type { Turn } from "./turn.ts";
+import { isDeepStrictEqual } from "node:util";
+import type { Access, Turn } from "./turn.ts";
 
 /** The backlog must be too long at the pace of this many replies in a row, so that a pause does not count. */
 const minLateReplies = 3;
@@ -25,10 +26,10 @@ export function overlapBurst(answered: Turn, roundTripMs: number, leftMs: number
   if (!lane) return [];
   lane.lateReplies = lane.writes * roundTripMs > leftMs / 2 ? lane.lateReplies + 1 : 0;
   if (lane.lateReplies < minLateReplies) return [];
-  const overwrites = overwritesAfter(answered);
-  const closing = overwrites.filter(({ state }) => state === "waiting").at(-2);
+  const chain = overwritesAfter(answered);
+  const closing = chain.filter(({ state }) => state === "waiting").at(-2);
   if (!closing) return [];
-  const group = overwrites.slice(0, overwrites.indexOf(closing));
+  const group = chain.slice(0, chain.indexOf(closing));
   // A turn that has given up keeps following the previous write, whose end clears it.
   for (const turn of [...group, closing])
     for (const other of turn.earlier)
@@ -47,7 +48,8 @@ function overwritesAfter(first: Turn): Turn[] {
   const chain: Turn[] = [];
   for (let last = first; ; ) {
     const [next, another] = [...last.later].filter(({ isRead }) => !isRead);
-    if (another || next?.unclearedWrites !== 1 || !isOverwrite(next)) return chain;
+    if (another || next?.unclearedWrites !== 1 || !overwrites(next.access, last.access))
+      return chain;
     const own = contended(next);
     if (own.length !== lanes.length || !lanes.every((lane) => own.includes(lane))) return chain;
     const reads = next.earlier.filter((other) => other.isRead && next.waitsFor(other));
@@ -57,8 +59,25 @@ function overwritesAfter(first: Turn): Turn[] {
   }
 }
 
-/** Reports whether the state that a write leaves is independent of the state that it finds. */
-function isOverwrite({ access: { kind, reads = [], writes = [] } }: Turn): boolean {
-  const keepsPart = writes.some(({ ignoreValue, ignoreLease }) => ignoreValue || ignoreLease);
-  return kind === "write" && reads.length === 0 && !keepsPart;
+/** Reports whether `next` is applied whenever `previous` is, and replaces all that it has written. */
+function overwrites(next: Access, previous: Access): boolean {
+  const form = formOf(next);
+  return form !== undefined && isDeepStrictEqual(form, formOf(previous));
+}
+
+/**
+ * Returns what a write keeps of its keys and on which conditions it applies, or undefined if it may depend
+ * on the order. A condition on `createRevision`, such as a lock's, is unaffected by further puts.
+ */
+function formOf({ kind, reads = [], writes = [], txn = {} }: Access): object | undefined {
+  const { compare = [], success = [], failure = [] } = txn;
+  if (kind !== "write" || reads.length > compare.length || failure.length > 0) return undefined;
+  if (compare.some(({ targetUnion }) => targetUnion?.$case !== "createRevision")) return undefined;
+  const kept = writes.flatMap(({ key, ignoreValue, ignoreLease }) =>
+    ignoreValue || ignoreLease ? { key, ignoreValue, ignoreLease } : [],
+  );
+  const steps = compare.length > 0 ? ["requestPut"] : ["requestPut", "requestDeleteRange"];
+  return success.every(({ request }) => steps.includes(String(request?.$case)))
+    ? { compare, kept }
+    : undefined;
 }

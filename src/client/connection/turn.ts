@@ -3,6 +3,7 @@
 // Invariant: for each kind of stall, a turn counts its own stalls and the stalled turns that it directly
 // waits for. The count is therefore positive exactly while some chain of waits leads to a counted stall.
 
+import type { DeepPartial, TxnRequest } from "../../wire/generated/rpc.ts";
 import type { Keys, Lane } from "./lanes.ts";
 
 export interface Access {
@@ -10,6 +11,8 @@ export interface Access {
   readonly kind: "read" | "write" | "update";
   readonly reads?: readonly Keys[];
   readonly writes?: readonly (Keys & { ignoreValue?: boolean; ignoreLease?: boolean })[];
+  /** The request of a transaction. */
+  readonly txn?: DeepPartial<TxnRequest>;
   /** Makes the call follow the writes of all keys that were called after this `position`. */
   readonly heldSince?: number | undefined;
   /** Makes a read wait for the schemas that are checking earlier puts. */

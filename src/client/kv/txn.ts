@@ -112,7 +112,7 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
   async commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
     const request = this.#request(this.#keyspace);
     const { reads, writes } = partsOf(request);
-    const access = { kind: this.writes ? "write" : "read", reads, writes } as const;
+    const access = { kind: this.writes ? "write" : "read", reads, writes, txn: request } as const;
     return this.#shared.caller.inOrder(access, (turn) => this.#send(request, options, turn));
   }
 
