@@ -168,6 +168,12 @@
   tests:
     src/cli/worker/secret-file.process.test.ts: [imports a file as secrets that stay out of the code and follow a rollback]
 
+- releases: [0.5.0]
+  reason: internals
+  why: The test derives the manual's path from its own location among the sources.
+  tests:
+    src/cli/main-command.test.ts: [the help ends with the manual's path]
+
 # REST
 
 - releases: [0.3.0, 0.4.0]
