@@ -67,7 +67,7 @@ jobs:
   release:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    timeout-minutes: 360
     # The checks need Debian and root, and they create namespaces, mounts and cgroups.
     container:
       image: node:20-bookworm
