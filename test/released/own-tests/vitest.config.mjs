@@ -8,12 +8,12 @@ import { sourceProject, suiteProject } from "../../../tools/test/project.mjs";
 import { OutcomeReporter } from "./outcome-reporter.mjs";
 
 const { tree, files, env, outcomeFile } = JSON.parse(process.env.PORTAL_RELEASE_RUN);
-const needsSources = (path) =>
-  isolationOf(path, readFileSync(join(tree, path), "utf8")) === "source";
+const filesOf = (project) => files.filter((path) => projectOf(path) === project);
 
 const projects = [
-  suiteProject("compiled", { include: files.filter((path) => !needsSources(path)) }),
-  sourceProject("source", { include: files.filter(needsSources) }),
+  suiteProject("compiled", { include: filesOf("compiled") }),
+  sourceProject("source", { include: filesOf("source") }),
+  suiteProject("alone", { include: filesOf("alone"), maxWorkers: 1, sequence: { groupOrder: 1 } }),
 ].map(({ plugins, test }) => ({
   plugins,
   test: {
@@ -35,3 +35,11 @@ export default {
     reporters: [new OutcomeReporter(outcomeFile)],
   },
 };
+
+/** @param {string} path */
+function projectOf(path) {
+  // These tests need an idle machine.
+  if (path.includes(".alone.")) return "alone";
+  const isolation = isolationOf(path, readFileSync(join(tree, path), "utf8"));
+  return isolation === "source" ? "source" : "compiled";
+}
