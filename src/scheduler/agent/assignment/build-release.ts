@@ -18,7 +18,7 @@ import { EnvironmentError, resolveVariables } from "./environment.ts";
 import type { LogTails } from "./log-tails.ts";
 import { IsolationError } from "./require-isolation.ts";
 
-export interface BuildDependencies extends StoreDependencies<"read" | "readKeys"> {
+export interface BuildDependencies extends StoreDependencies<"read" | "readKeys" | "commit"> {
   readonly folder: AgentDirectory;
   readonly createInstance: CreateInstance;
   readonly tails: LogTails;

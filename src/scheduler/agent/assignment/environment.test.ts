@@ -17,6 +17,7 @@ function resolve(fields: object, value = Buffer.alloc(0)) {
   const entries = [{ key: "word", value, createRevision: 1, modRevision: 1 }];
   const order = { spec: workerSpecSchema.parse({ ...service, ...fields }), generation: 1 };
   return resolveVariables(order, {
+    commit: () => expect.unreachable(),
     read: async () => ({ revision: 1, entries: [] }),
     readKeys: async () => ({ revision: 1, entries }),
   });

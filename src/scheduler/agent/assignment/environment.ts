@@ -51,7 +51,7 @@ export class EnvironmentError extends Error {
  */
 export async function resolveEnvironment(
   options: EnvironmentOptions,
-  store: Pick<Store, "read" | "readKeys">,
+  store: Pick<Store, "read" | "readKeys" | "commit">,
 ): Promise<Record<string, string>> {
   const { order, fencingToken, agent, endpoints, channel } = options;
   return {
@@ -69,7 +69,7 @@ export async function resolveEnvironment(
 /** Returns only the variables that the specification defines. Rejects like `resolveEnvironment`. */
 export async function resolveVariables(
   { spec, generation }: Pick<OrderRecord, "spec" | "generation">,
-  store: Pick<Store, "read" | "readKeys">,
+  store: Pick<Store, "read" | "readKeys" | "commit">,
 ): Promise<Record<string, string>> {
   const fromKeys = { ...spec.configuration, ...spec.secrets };
   const values = await readKeys(Object.values(fromKeys), store);

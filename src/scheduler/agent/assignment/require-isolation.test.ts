@@ -56,10 +56,13 @@ test("without a mark, the history shows a token's secret until it is replaced", 
   const leaked = add({ secrets }, "planner", "rolled back to 1");
   const process = add({ name: "shop.mail", partOf: "shop", secrets });
   await add()();
+  await first();
   for (const start of [leaked, process, add({ secrets }, "anna", "rolled back to 3")])
     await expect(start()).rejects.toThrow("has set secrets.A of shop");
-  await first();
+  // The finding outlasts the history, until the operator removes the mark.
   world.store.commit([], [{ delete: keys.revision("shop", 2) }]);
+  await expect(leaked()).rejects.toThrow("a deploy token has changed shop");
+  world.store.commit([], [{ delete: markKeyOf("shop") }]);
   expect(await leaked()).toEqual({ A: "1" });
 });
 

@@ -7,8 +7,9 @@ import { keys, prefixes, tokenKeys } from "../../shared/model/keys.ts";
 import { appOf } from "../../shared/model/names.ts";
 import type { OrderRecord } from "../../shared/model/records.ts";
 import { describeMark, markKeyOf } from "../../shared/model/token-marks.ts";
+import { textOf } from "../../shared/store/record.ts";
 import type { Entry, Store } from "../../shared/store/store.ts";
-import { describeUnmarkedValues } from "./compat/unmarked-values.ts";
+import { describeUnmarkedValues, lateMark } from "./compat/unmarked-values.ts";
 
 /**
  * Rejects with an IsolationError if the process needs an app's user and lacks it. `values` are the
@@ -17,7 +18,7 @@ import { describeUnmarkedValues } from "./compat/unmarked-values.ts";
 export async function requireIsolation(
   { spec, generation }: Pick<OrderRecord, "spec" | "generation">,
   values: readonly Entry[],
-  store: Pick<Store, "read">,
+  store: Pick<Store, "read" | "commit">,
 ): Promise<void> {
   if (isAppUser(spec.user)) return;
   const { name } = spec;
@@ -39,7 +40,10 @@ export async function requireIsolation(
     }
   }
   const unmarked = describeUnmarkedValues(spec, revision, entries);
-  if (unmarked) throw new IsolationError(unmarked);
+  const mark = byKey.get(markKeyOf(name));
+  const isLate = mark !== undefined && textOf(mark) === lateMark;
+  if (unmarked && !isLate) await store.commit([], [{ put: markKeyOf(name), value: lateMark }]);
+  if (unmarked || isLate) throw new IsolationError(unmarked ?? describeMark(name));
 }
 
 /** The message names the cause and the remedy. A retry does not help. */

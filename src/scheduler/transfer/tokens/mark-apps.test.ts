@@ -99,3 +99,15 @@ test("a full batch of secrets marks the app, and the mark lasts while anything r
   await removeMark(world.author.store, "shop");
   expect(world.json(mark)).toBeUndefined();
 });
+
+test("a token cannot erase the history of an earlier release's token without a mark", async () => {
+  const { world, token } = open();
+  const key = keys.revision("shop", 2);
+  const spec = { ...app, isolated: true };
+  world.put(key, { spec, generation: 2, at: 0, by: "token 1", reason: "changed" });
+  const erase = () => token.store.commit([], [{ delete: key }]);
+  await expect(erase()).rejects.toThrow("--isolate-apps");
+  world.agent("b", isolating);
+  await erase();
+  expect(world.json(mark)).toBeDefined();
+});

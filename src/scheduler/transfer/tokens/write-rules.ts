@@ -45,6 +45,7 @@ import {
   unchangedKey,
 } from "../../shared/store/store.ts";
 import { requireAppLimits } from "./app-limits.ts";
+import { appsLosingEvidence } from "./compat/unmarked-history.ts";
 import { markApps } from "./mark-apps.ts";
 import { type TokenScope, workerOfKey } from "./token-scope.ts";
 
@@ -84,7 +85,11 @@ export async function commitAs(
   if (checked.codeBytes > 0) await requireSpace(store, checked.codeBytes);
   const all = [...conditions, ...checked.conditions];
   // The marks have their own transaction, because a batch of secrets leaves no room for them.
-  const marks = await markApps(caller, [...checked.suppliedApps]);
+  const apps = new Set([
+    ...checked.suppliedApps,
+    ...(await appsLosingEvidence(store, checked.changes)),
+  ]);
+  const marks = await markApps(caller, [...apps]);
   const marked = marks.length > 0 && (await store.commit(all, marks));
   return marked && !marked.committed ? marked : store.commit(all, checked.changes);
 }

@@ -7,6 +7,7 @@ import { keys, prefixes } from "../../../shared/model/keys.ts";
 import { processSpecs } from "../../../shared/model/processes.ts";
 import { revisionRecordSchema } from "../../../shared/model/records.ts";
 import { variableFields } from "../../../shared/model/spec-edits.ts";
+import { markKeyOf } from "../../../shared/model/token-marks.ts";
 import type { WorkerSpec } from "../../../shared/model/worker-spec.ts";
 import { parseKnownPart, textOf } from "../../../shared/store/record.ts";
 import type { Entry } from "../../../shared/store/store.ts";
@@ -19,6 +20,12 @@ const codeFields = [
   "backupCommand",
   "dumpCommand",
 ] as const;
+
+/**
+ * The mark that preserves such a finding, because the history is pruned. It is newer than the token's
+ * values, so it applies to every generation.
+ */
+export const lateMark = JSON.stringify({ isLate: true });
 
 const maxNamesShown = 5;
 
@@ -48,7 +55,7 @@ export function describeUnmarkedValues(
   const generation = found[0]?.[1];
   if (generation === undefined) return undefined;
   const names = found.slice(0, maxNamesShown).map(([value]) => value.split("=")[0]);
-  return `a deploy token has set ${names.join(", ")} of ${worker}, so it runs only isolated. Start the agent with --isolate-apps, or replace each of those values. If you have checked and trust them, run \`portal del ${keys.revision(worker, generation)}\``;
+  return `a deploy token has set ${names.join(", ")} of ${worker}, so it runs only isolated. Start the agent with --isolate-apps. Alternatively, replace each of those values, or accept them with \`portal del ${keys.revision(worker, generation)}\`, and then run \`portal del ${markKeyOf(worker)}\``;
 }
 
 /** A value is a token's from the generation in which it introduces it, for as long as it is kept. */
