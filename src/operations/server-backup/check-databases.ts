@@ -68,7 +68,7 @@ async function judge(
   if (damage !== undefined) return ["damaged", damage];
   return [
     "unchecked",
-    `its pages are intact, but this server's sqlite3 ${describeFailure(result)}`,
+    `the pages of its tables and indexes are intact, but this server's sqlite3 ${describeFailure(result)}`,
   ];
 }
 

@@ -67,8 +67,9 @@ export async function stageKeptData(
 }
 
 export function damageError(worker: string, snapshot: Snapshot, damaged: readonly string[]) {
+  const more = damaged.length > 5 ? `, and ${damaged.length - 5} more` : "";
   return new OperationError(
-    `a database in the backup from ${timeOf(snapshot)} is damaged: ${damaged.slice(0, 5).join(", ")}`,
+    `a database in the backup from ${timeOf(snapshot)} is damaged: ${damaged.slice(0, 5).join(", ")}${more}`,
     `choose an earlier backup from \`sudo portal data list ${worker}\` with --to. \`sudo portal data restore ${worker} --to ${snapshot.short_id} --allow-damaged\` restores this one as it is`,
   );
 }
