@@ -1,7 +1,7 @@
 // Lets a burst of writes to one key finish in time on a server that reorders requests, such as etcd.
 //
 // There, the key's order costs one round trip for each write. The client pays that for as long as the
-// backlog fits into half of the remaining time. Otherwise it sends the overwrites that will be overwritten
+// backlog fits into the remaining time. Otherwise it sends the overwrites that will be overwritten
 // again together, and the server applies those in any order. The write that closes the group waits for
 // all of them, and the reads among them wait for the closing write.
 //
@@ -16,6 +16,8 @@ import type { Access, Turn } from "./turn.ts";
 
 /** The backlog must be too long at the pace of this many replies in a row, so that a pause does not count. */
 const minLateReplies = 3;
+/** The rest of the time is a reserve, in case the pace drops. */
+const maxShareOfTime = 0.8;
 
 /**
  * Examines the backlog behind a write that has just succeeded with `leftMs` of its time limit to spare.
@@ -24,7 +26,7 @@ const minLateReplies = 3;
 export function overlapBurst(answered: Turn, roundTripMs: number, leftMs: number): Turn[] {
   const lane = answered.written.find(({ isBusy }) => isBusy);
   if (!lane) return [];
-  lane.lateReplies = lane.writes * roundTripMs > leftMs / 2 ? lane.lateReplies + 1 : 0;
+  lane.lateReplies = lane.writes * roundTripMs > maxShareOfTime * leftMs ? lane.lateReplies + 1 : 0;
   if (lane.lateReplies < minLateReplies) return [];
   const chain = overwritesAfter(answered);
   const closing = chain.filter(({ state }) => state === "waiting").at(-2);
