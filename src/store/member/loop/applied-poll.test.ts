@@ -88,20 +88,33 @@ test("assumes that a restarted member had applied its whole log", () => {
   expect(roundTrip()).toEqual([]);
 });
 
-test("requires an answer from every member and ignores late answers to an earlier poll", () => {
+test("requires an answer from every member, and counts a late answer only for earlier reads", () => {
   const { clock, sent, read, deliver, served } = openCluster();
-  read();
+  read("first");
   deliver();
   const late = sent.splice(1);
   deliver();
   clock.advance(500);
+  read("second");
   deliver();
-  deliver();
-  const fresh = sent.splice(1, 1, ...late);
+  const fresh = sent.splice(1);
   deliver();
   expect(served).toEqual([]);
+  deliver(late);
+  expect(served).toEqual(["first"]);
   deliver(fresh);
-  expect(served).toEqual(["read"]);
+  expect(served).toEqual(["first", "second"]);
+});
+
+test("combines the answers to a poll and its repetition", () => {
+  const { clock, sent, read, deliver, roundTrip } = openCluster();
+  read();
+  sent.pop();
+  expect(roundTrip()).toEqual([]);
+  clock.advance(500);
+  deliver();
+  sent.shift();
+  expect(roundTrip()).toEqual(["read"]);
 });
 
 test("after a configuration change, discards the answers and waits for the whole log", () => {

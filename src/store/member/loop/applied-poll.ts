@@ -19,12 +19,13 @@
 // every member answers. Each of the following would break it:
 //
 // - Waiting only for a majority. Any single member, including a learner, can answer a client.
-// - Accepting a late answer to an earlier poll. The context prevents that.
+// - Counting an answer for a later poll than its own. The context prevents that. An answer does count
+//   for earlier polls, which stay open when a poll is repeated.
 // - A restart. The member may have applied more before it stopped than it has replayed since. That
 //   can even include entries that it had not written. It therefore answers no poll until it has
 //   applied an entry that it proposed during this run (`isEnabled`).
 // - A configuration change. A removed member is no longer polled but may have been ahead, and an
-//   added member was not polled. Applying a change cancels the poll and raises `#minReportedIndex`
+//   added member was not polled. Applying a change cancels the polls and raises `#minReportedIndex`
 //   to the end of the log. A member that has not yet applied the poller's latest change answers
 //   with its last log index.
 //
@@ -78,7 +79,8 @@ export class AppliedPoll {
    */
   isEnabled = false;
   readonly #dependencies: AppliedPollDependencies;
-  #poll: Poll | undefined;
+  /** The open polls, oldest first. They are `retryMs` apart, and expire with their reads. */
+  #polls: Poll[] = [];
   /**
    * Lower bound for the index that this member reports. Clients may have observed entries up to it
    * through a removed member.
@@ -104,14 +106,14 @@ export class AppliedPoll {
    * polled and may be the furthest ahead.
    */
   onConfigChange(index: number): void {
-    this.#poll = undefined;
+    this.#polls = [];
     this.#pollers.clear();
     this.#configIndex = index;
     this.#minReportedIndex = this.#dependencies.raw.lastIndex;
   }
 
   /**
-   * Serves the reads that the current poll allows, and starts a new poll for the reads that are
+   * Serves the reads that the open polls allow, and starts a new poll for the reads that are
    * still waiting.
    */
   run(): void {
@@ -120,12 +122,15 @@ export class AppliedPoll {
     // here. The empty context matches no poll, so their answers are ignored.
     if (this.#advertisedIndex !== 0 && this.#advertisedIndex !== applier.unfinishedIndex)
       this.#send(noBytes);
-    const poll = this.#poll;
-    if (poll) {
-      const isReached = poll.unanswered.size === 0 && poll.index <= applier.index;
-      const isOver = isReached && reads.releaseUpTo(poll.round);
-      if (!isOver && clock.now() - poll.sentMs < retryMs) return;
-      this.#poll = undefined;
+    if (this.#polls.length > 0) {
+      const isReached = (poll: Poll) => poll.unanswered.size === 0 && poll.index <= applier.index;
+      const isRecent = (poll: Poll) => clock.now() - poll.sentMs < retryMs;
+      for (const poll of this.#polls) if (isReached(poll)) reads.releaseUpTo(poll.round);
+      // A recent poll stays open even without reads, so that a silent member is not polled faster.
+      this.#polls = this.#polls.filter(
+        (poll) => reads.isWaitingUpTo(poll.round) || (isRecent(poll) && !isReached(poll)),
+      );
+      if (this.#polls.some(isRecent)) return;
     }
     const round = reads.lastRound;
     if (round !== undefined && this.isEnabled && !applier.isIdle) this.#startPoll(round);
@@ -169,10 +174,11 @@ export class AppliedPoll {
       return true;
     }
     if (type !== MessageType.appliedPollResp) return false;
-    const poll = this.#poll;
-    if (poll && Buffer.compare(poll.context, context) === 0 && poll.unanswered.delete(from)) {
-      poll.index = Math.max(poll.index, index);
-    } else this.#surveys.find((one) => Buffer.compare(one.context, context) === 0)?.onAnswer(index);
+    const isAnswered = (one: Pick<Poll, "context">) => Buffer.compare(one.context, context) === 0;
+    for (const poll of this.#polls.slice(0, this.#polls.findIndex(isAnswered) + 1)) {
+      if (poll.unanswered.delete(from)) poll.index = Math.max(poll.index, index);
+    }
+    this.#surveys.find(isAnswered)?.onAnswer(index);
     return true;
   }
 
@@ -182,13 +188,13 @@ export class AppliedPoll {
     if (!others.every((id) => transport.answersPolls?.(id))) return;
     const context = ids.nextContext();
     const unanswered = new Set(others);
-    this.#poll = {
+    this.#polls.push({
       context,
       sentMs: clock.now(),
       round,
       unanswered,
       index: this.#observableIndex(),
-    };
+    });
     this.#send(context, this.#dependencies.applier.unfinishedIndex);
   }
 

@@ -33,7 +33,7 @@
 // the invariant, and a crash could then lose an acknowledged write.
 
 import { failpoints } from "../../../base/failpoint.ts";
-import type { Clock } from "../../../io/time/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Transport } from "../../peer/types.ts";
 import type { LogStorage } from "../../raft/log-storage.ts";
 import {
@@ -146,6 +146,9 @@ export class RaftLoop {
    * ones.
    */
   #delayedAck: Message | undefined;
+  /** Runs the loop when queued reads are due for their round. */
+  #readTimer: Timer | undefined;
+  #readTimerDueMs = Number.POSITIVE_INFINITY;
   #isQueued = false;
   #isStopped = false;
   readonly #applyFailpoint = new ApplyFailpointQueue();
@@ -322,6 +325,7 @@ export class RaftLoop {
   /** Stops all writing, sending and applying. A WAL write that is in flight may still complete. */
   stop(): void {
     this.#isStopped = true;
+    this.#readTimer?.cancel();
     this.#writer.stop();
     this.#catchUps.endAll();
   }
@@ -343,6 +347,15 @@ export class RaftLoop {
     if (this.#reads.waiting === 0 || this.#raw.leader === 0n) return;
     const context = this.#reads.nextRequest(nowMs);
     if (context !== undefined) this.#raw.readIndex(context);
+    // A timer that is set too early is left to fire, which is cheaper than a timer for each round.
+    const dueMs = this.#reads.queuedUntilMs;
+    if (dueMs >= this.#readTimerDueMs) return;
+    this.#readTimer?.cancel();
+    this.#readTimerDueMs = dueMs;
+    this.#readTimer = this.#clock.setTimer(Math.ceil(dueMs - nowMs), () => {
+      this.#readTimerDueMs = Number.POSITIVE_INFINITY;
+      this.queueRun();
+    });
   }
 
   #handle(ready: Ready): void {
