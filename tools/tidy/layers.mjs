@@ -134,7 +134,7 @@ export const insides = {
     snapshot: ["membership", "apply", "disk", "log"],
     loop: ["metrics", "apply", "log", "damage"],
     admission: ["apply", "loop"],
-    leadership: ["metrics", "membership", "damage"],
+    leadership: ["metrics", "membership", "service", "damage"],
     "state-transfer": ["metrics", "membership", "apply", "log", "damage", "snapshot", "loop"],
     cluster: ["metrics", "membership", "apply", "loop", "leadership", "state-transfer"],
     leases: ["metrics", "membership", "apply", "disk", "loop", "leadership", "cluster"],

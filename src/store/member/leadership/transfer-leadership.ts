@@ -1,5 +1,5 @@
-// Transfers leadership to another member before this one stops or when it cannot write its WAL. The
-// cluster then does not have to wait for an election timeout.
+// Transfers leadership to another member before this one stops. The cluster then does not have to
+// wait for an election timeout.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
@@ -10,10 +10,8 @@ import type { RawNode } from "../../raft/raw-node.ts";
 
 export interface TransferLeadershipDependencies {
   readonly clock: Clock;
-  readonly electionTimeoutMs: number;
-  readonly raw: Pick<RawNode, "status" | "role" | "leader">;
-  readonly peers: readonly PeerHealth[];
-  transferTo(id: bigint): void;
+  readonly raw: RawNode;
+  readonly transport: Transport;
 }
 
 const pollIntervalMs = 5;
@@ -29,26 +27,22 @@ const maxAbdicationMs = 250;
 
 /**
  * Transfers leadership to the connected voter with the longest log. Resolves when another member
- * leads or after one election timeout. Resolves immediately if no other voter is connected.
+ * leads or after one election timeout. Resolves immediately on a follower, or if no other voter is
+ * connected.
  */
 export async function transferLeadership(
-  dependencies: TransferLeadershipDependencies,
+  { electionTimeoutMs }: { readonly electionTimeoutMs: number },
+  { clock, raw, transport }: TransferLeadershipDependencies,
+  transferTo: (id: bigint) => void,
 ): Promise<void> {
-  const { clock, electionTimeoutMs, raw, peers } = dependencies;
-  const best = successorOf(raw, peers);
+  const best = successorOf(raw, transport.health());
   if (best === undefined) return;
-  dependencies.transferTo(best);
+  transferTo(best);
   const deadlineMs = clock.now() + electionTimeoutMs;
   // Until the new leader is known, other members may still forward proposals here.
   const isSuccessorKnown = () => raw.role !== "leader" && raw.leader !== 0n;
   while (!isSuccessorKnown() && clock.now() < deadlineMs) await delay(clock, pollIntervalMs);
   await delay(clock, lingerMs);
-}
-
-interface AbdicateDependencies {
-  readonly clock: Clock;
-  readonly raw: RawNode;
-  readonly transport: Transport;
 }
 
 /**
@@ -57,7 +51,7 @@ interface AbdicateDependencies {
  * the incoming messages instead of the loop while it is set.
  */
 export async function abdicate(
-  { clock, raw, transport }: AbdicateDependencies,
+  { clock, raw, transport }: TransferLeadershipDependencies,
   bridge: { divert: TransportHandler["onMessages"] | undefined },
 ): Promise<void> {
   const best = successorOf(raw, transport.health());

@@ -113,6 +113,7 @@ export class MemberReplica implements Replica {
         this.#leadership.onTick(hasTimedOut);
         this.#control.tick();
       },
+      service: () => this.service,
       takesMessage: (message) => this.service.peers.handleMessage(message),
       onTimer: () => {
         if (options.flushIntervalMs === options.heartbeatMs) this.#tick();
@@ -378,7 +379,7 @@ export class MemberReplica implements Replica {
     // The pledge must reach the core before the transfer begins.
     if (this.#services.leases.leader.stop()) this.#loop.run();
     if (this.#failure) await abdicate(this.#dependencies, this.#bridge);
-    await this.#transferLeadership();
+    else await transferLeadership(this.#options, this.#dependencies, (id) => this.#transferTo(id));
     if (!this.#failure) await this.#pipeline.drain.wait();
     for (const tick of this.#ticks) tick.cancel();
     this.#loop.stop();
@@ -388,17 +389,6 @@ export class MemberReplica implements Replica {
     await this.#dependencies.scrubber.stop();
     await this.#housekeeping.stop();
     await this.diskProbe.close();
-  }
-
-  async #transferLeadership(): Promise<void> {
-    if (this.#failure || !this.isLeader || this.#loop.isSingleMember) return;
-    await transferLeadership({
-      clock: this.#clock,
-      electionTimeoutMs: this.#options.electionTimeoutMs,
-      raw: this.#raw,
-      peers: this.peers(),
-      transferTo: (id) => this.#transferTo(id),
-    });
   }
 
   #transferTo(id: bigint): void {
@@ -464,7 +454,7 @@ export class MemberReplica implements Replica {
   /**
    * Handles a WAL write that lacked space or file descriptors. A single member with a full disk
    * fails its pending proposals and returns true, because no other member has seen them. In all
-   * other cases the write is retried, and a leader transfers its leadership.
+   * other cases the write is retried.
    */
   #onLogRefused(error: WalRefusedError): boolean {
     const isFull = error instanceof WalFullError;
@@ -475,10 +465,7 @@ export class MemberReplica implements Replica {
     }
     this.#housekeeping.disk.onLogRefused(error);
     this.service.review();
-    if (!this.#loop.isSingleMember || !isFull) {
-      void this.#transferLeadership();
-      return false;
-    }
+    if (!this.#loop.isSingleMember || !isFull) return false;
     this.#proposals.failOlderThan(Number.POSITIVE_INFINITY, () => EtcdErrors.noSpace);
     this.#pipeline.writes.failWaiting(EtcdErrors.noSpace);
     return true;

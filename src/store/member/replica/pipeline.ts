@@ -5,7 +5,7 @@ import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { FairWrites } from "../admission/fair-writes.ts";
 import { RequestIds } from "../apply/request-id.ts";
 import { hungDiskError } from "../disk/disk-health.ts";
-import { SlowDiskHandover } from "../leadership/slow-disk-handover.ts";
+import { Handover, type HandoverDependencies } from "../leadership/handover.ts";
 import { AppliedPoll } from "../loop/applied-poll.ts";
 import { Applier, type ApplierDependencies } from "../loop/applier.ts";
 import { ProposalDrain } from "../loop/proposal-drain.ts";
@@ -32,6 +32,7 @@ export type PipelineHandler = Omit<
   RaftLoopHandler,
   "sendSnapshot" | "onLogWritten" | "onRunDone" | "onReceive"
 > &
+  Pick<HandoverDependencies, "service"> &
   Pick<ApplierDependencies, "onApplied"> & {
     /** Called whenever the timer for ticks has woken the member. */
     onTimer(): void;
@@ -55,7 +56,7 @@ export function createPipeline(
     guard: (slice) => loop.withCore(slice),
   });
   const poll = new AppliedPoll({ ...dependencies, ids, applier, reads });
-  const handover = new SlowDiskHandover(options, dependencies);
+  const handover = new Handover(options, { ...dependencies, service: handler.service });
   const loop: RaftLoop = new RaftLoop({
     ...dependencies,
     retention: options,
@@ -70,8 +71,12 @@ export function createPipeline(
       ...handler,
       onReceive: () => ticker.catchUp(),
       onTick: (hasTimedOut) => {
-        handover.onTick();
         handler.onTick(hasTimedOut);
+        handover.onTick();
+      },
+      onLogRefused: (error) => {
+        if (!loop.isSingleMember) loop.withCore(() => handover.onLogRefused(error));
+        return handler.onLogRefused(error);
       },
       onSoftState: (state) => {
         ticker.wakeAtNextTick();

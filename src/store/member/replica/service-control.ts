@@ -1,5 +1,5 @@
 // Connects a replica to its service state (service/service-state.ts). It supplies the symptoms, and
-// acts on the verdict: it settles the requests in flight, and gives up the leadership.
+// acts on the verdict: it settles the requests in flight.
 //
 // A request that no other member has seen is refused, so that its client repeats it elsewhere. A write
 // that is already in the cluster's log must not be repeated. If this member has received its entry,
@@ -8,7 +8,6 @@
 
 import { type EtcdError, EtcdErrors, outOfService } from "../../../wire/errors.ts";
 import { type DiskHealth, hungDiskError } from "../disk/disk-health.ts";
-import { transferLeadership } from "../leadership/transfer-leadership.ts";
 import type { Proposer } from "../loop/proposals.ts";
 import { ServiceState, type Symptoms } from "../service/service-state.ts";
 import type { Pipeline } from "./pipeline.ts";
@@ -18,15 +17,13 @@ import { maxWaitingFlushes } from "./write-admission.ts";
 
 /** The parts of the replica that are observed and controlled. */
 export interface ServiceControlHost {
-  readonly replica: Pick<Replica, "isReady" | "peers">;
+  readonly replica: Pick<Replica, "isReady">;
   readonly pipeline: Pipeline;
   readonly disk: DiskHealth;
 }
 
 /** The age at which a write in doubt times out, in election timeouts of at least one second. */
 const timeoutsInDoubt = 2.2;
-/** A transfer that fails holds up all writes for an election timeout, so it is repeated rarely. */
-const timeoutsBetweenTransfers = 10;
 /**
  * If the whole network fails, every member is cut off. This delay makes the 100 attempts of etcd's
  * client outlast the time for which its call would otherwise have waited.
@@ -38,7 +35,6 @@ export class ServiceControl {
   readonly #options: ReplicaOptions;
   readonly #dependencies: ReplicaDependencies;
   readonly #host: ServiceControlHost;
-  #nextTransferMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     options: ReplicaOptions,
@@ -59,7 +55,6 @@ export class ServiceControl {
   tick(): void {
     this.state.tick();
     this.#settleRequests();
-    this.#handOver();
   }
 
   /** Returns the error for a request that could only time out, so that its client tries another member. */
@@ -126,28 +121,5 @@ export class ServiceControl {
       proposals.failOlderThan(startedMs, () => EtcdErrors.timeout);
     }
     raw.applyUnwritten(sendsAway && proposals.pending > 0);
-  }
-
-  /**
-   * A leader that cannot write or flush would soon stop the whole cluster. A hung disk and damage have
-   * their own rules (leadership/slow-disk-handover.ts).
-   */
-  #handOver(): void {
-    const { raw, clock, store } = this.#dependencies;
-    const { fault, peers, canServe } = this.state;
-    const isUnfit =
-      fault === "full" || fault === "unflushed" || (fault === "behind" && store.isBacklogged);
-    if (!isUnfit || raw.role !== "leader" || raw.leadTransferee !== 0n) return;
-    if (clock.now() < this.#nextTransferMs) return;
-    const { electionTimeoutMs } = this.#options;
-    this.#nextTransferMs = clock.now() + timeoutsBetweenTransfers * electionTimeoutMs;
-    const fit = new Set(peers.voters.filter(canServe).map(({ id }) => id));
-    void transferLeadership({
-      clock,
-      electionTimeoutMs,
-      raw,
-      peers: this.#host.replica.peers().filter(({ id }) => fit.has(id)),
-      transferTo: (id) => raw.transferLeader(id),
-    });
   }
 }
