@@ -11,12 +11,12 @@ import type { TurnClock } from "../../../io/time/turn-clock.ts";
 import type { Caller } from "../../member/admission/caller.ts";
 import { AuditedCall, type CallAudit, type WatchedRange } from "../audit/call-audit.ts";
 import type { Call, Callers } from "../auth/callers.ts";
-import type { CallKind } from "../call-kinds.ts";
 import type { CallOrigin, ConnectionOrigins } from "../call-origin.ts";
 import { resultOf } from "../call-result.ts";
 import type { LoadHistory } from "../load/load-history.ts";
 import { type LoadRow, maxPrefixBytes } from "../load/load-interval.ts";
 import type { RequestKeyView } from "../load/request-key.ts";
+import type { CallKind } from "../method-rules.ts";
 
 /** The properties of a method, and the collaborators that all calls of a member share. */
 export interface MethodActivity {

@@ -6,11 +6,10 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { TurnClock } from "../../../io/time/turn-clock.ts";
 import type { TapFactory } from "../../../rpc/grpc/server/method-table.ts";
 import type { MethodInfo } from "../../../rpc/grpc/types.ts";
-import { callKinds } from "../call-kinds.ts";
 import { ConnectionOrigins } from "../call-origin.ts";
 import { LoadHistory } from "../load/load-history.ts";
 import { RequestKeyView } from "../load/request-key.ts";
-import type { RpcPath } from "../rpc-methods.ts";
+import { type RpcPath, rulesOf } from "../rpc-methods.ts";
 import { CallActivity, type MethodActivity } from "./call-activity.ts";
 
 export interface MemberActivityDependencies extends Pick<MethodActivity, "callers" | "audit"> {
@@ -48,7 +47,7 @@ export class MemberActivity {
   #method(path: RpcPath, isUnary = true): MethodActivity {
     const { callers, audit, clock } = this.#dependencies;
     const { history, turnClock } = this;
-    const [name, kind] = [path.slice(path.lastIndexOf("/") + 1), callKinds[path]];
+    const [name, kind] = [path.slice(path.lastIndexOf("/") + 1), rulesOf(path).kind];
     return { name, kind, isUnary, callers, history, audit, key: this.#key, clock, turnClock };
   }
 }

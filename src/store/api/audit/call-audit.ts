@@ -1,4 +1,4 @@
-// Decides which calls the audit log records, and with which result (see call-kinds.ts for the rules).
+// Decides which calls the audit log records, and with which result (see method-rules.ts for the rules).
 //
 // The member that receives a call records it, because only that member knows the caller. Nothing is
 // added to the Raft log. A client can hang up right after it has sent a write, and the write is still
@@ -12,9 +12,9 @@ import type { HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import { revokedId } from "../../member/apply/apply-lease.ts";
 import type { Replica } from "../../member/replica/replica.ts";
 import type { Callers } from "../auth/callers.ts";
-import type { CallKind } from "../call-kinds.ts";
 import { type CallOrigin, ConnectionOrigins } from "../call-origin.ts";
 import { type CallResult, resultOf } from "../call-result.ts";
+import type { CallKind } from "../method-rules.ts";
 import { adminFieldsOf } from "./admin-fields.ts";
 import type { AuditLog } from "./audit-log.ts";
 import { LeaseAudit } from "./lease-audit.ts";

@@ -21,7 +21,8 @@ import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmRequest,
 } from "../../../wire/generated/rpc.ts";
-import { type MethodRules, rulesOf } from "../rpc-methods.ts";
+import type { MethodRules } from "../method-rules.ts";
+import { rulesOf } from "../rpc-methods.ts";
 import type { Callers } from "./callers.ts";
 
 /** Keeps the place of a held write among those of its connection. See kv/write-order.ts. */

@@ -29,9 +29,9 @@ import { type Call, type CallerSource, tokenOf } from "../auth/callers.ts";
 import { failWith } from "../failed-calls.ts";
 import { metadataOf } from "../gateway/gateway-metadata.ts";
 import { type Endpoint, textReply } from "../http/endpoint.ts";
-import type { RpcPath } from "../rpc-methods.ts";
-import { crossSiteRules, type Effect } from "./cross-site-rules.ts";
+import { rulesOf } from "../rpc-methods.ts";
 import { describeProtected, type KeyWrite, WorkerKeys } from "./protected-keys.ts";
+import { type Effect, inspectorOf } from "./request-inspectors.ts";
 import { TrustedOrigins, type TrustedOriginsOptions } from "./trusted-origins.ts";
 
 export interface CrossSiteGuardDependencies {
@@ -57,14 +57,16 @@ export class CrossSiteGuard implements ServerInterceptor {
   }
 
   readonly wrapUnary = (method: MethodInfo, handler: RawUnaryHandler): RawUnaryHandler => {
-    const rule = crossSiteRules[method.path as RpcPath];
+    const rule = rulesOf(method.path).crossSite;
     if (rule === "open") return handler;
     return (call, source, start, end) => {
       const origin = this.#untrustedOrigin(call);
       if (origin === undefined) return handler(call, source, start, end);
       if (rule === "administration") throw refusal(origin, administration);
       // The request is copied, because `source` is valid only until this function returns.
-      const { effect, message } = rule(Buffer.from(source.subarray(start, end)));
+      const { effect, message } = inspectorOf(method.path)(
+        Buffer.from(source.subarray(start, end)),
+      );
       this.#describeForbidden(effect)
         .then((forbidden) => {
           if (forbidden !== undefined) throw refusal(origin, forbidden);
@@ -75,7 +77,7 @@ export class CrossSiteGuard implements ServerInterceptor {
   };
 
   readonly wrapStream = (method: MethodInfo, opener: RawStreamOpener): RawStreamOpener => {
-    if (crossSiteRules[method.path as RpcPath] === "open") return opener;
+    if (rulesOf(method.path).crossSite === "open") return opener;
     return (call) => {
       this.#refuseAdministration(call);
       return opener(call);

@@ -11,8 +11,7 @@ import type {
 } from "../../../rpc/grpc/server-types.ts";
 import type { MethodInfo } from "../../../rpc/grpc/types.ts";
 import { failWith } from "../failed-calls.ts";
-
-const orderedPaths = /^\/etcdserverpb\.(KV\/(Put|DeleteRange|Txn)|Lease\/LeaseRevoke)$/;
+import { rulesOf } from "../rpc-methods.ts";
 
 /** A write that only waits for earlier ones is the function that serves it. */
 type Turn = "held" | "running" | (() => void);
@@ -23,7 +22,7 @@ export class WriteOrder implements ServerInterceptor {
   readonly #queues = new Map<unknown, Map<RawUnaryCall, Turn>>();
 
   readonly wrapUnary = (method: MethodInfo, handler: RawUnaryHandler): RawUnaryHandler => {
-    if (!orderedPaths.test(method.path)) return handler;
+    if (!rulesOf(method.path).isOrdered) return handler;
     return (call, message, start, end) => {
       const queue = this.#queues.size > 0 && this.#queues.get(connectionOf(call));
       if (!queue) return handler(call, message, start, end);
@@ -34,7 +33,7 @@ export class WriteOrder implements ServerInterceptor {
 
   /** Makes the later writes of a write's connection wait until `release`. Returns false for other calls. */
   hold(call: RawUnaryCall): boolean {
-    if (!orderedPaths.test(call.method.path)) return false;
+    if (!rulesOf(call.method.path).isOrdered) return false;
     const connection = connectionOf(call);
     const queue = this.#queues.get(connection) ?? new Map<RawUnaryCall, Turn>();
     this.#queues.set(connection, queue.set(call, "held"));

@@ -1,5 +1,4 @@
-// The table of what each RPC method can change, as far as `CrossSiteGuard` needs to know. A new
-// method does not compile until it has a row here.
+// Finds out what a request can change, as far as `CrossSiteGuard` needs to know.
 
 import { latin1 } from "../../../base/bytes.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
@@ -18,7 +17,7 @@ import {
   TxnRequest,
 } from "../../../wire/generated/rpc.ts";
 import { writesOfTxn } from "../../../wire/txn-writes.ts";
-import type { RpcPath } from "../rpc-methods.ts";
+import type { RpcPath, RulesOf } from "../rpc-methods.ts";
 import type { KeyWrite } from "./protected-keys.ts";
 
 /** Describes the changes that one request can make. */
@@ -36,63 +35,27 @@ export type Inspector = (bytes: Uint8Array) => {
   readonly message: Uint8Array;
 };
 
-/** Every page may call an `open` method, and no page of another site may call an `administration` method. */
-export type CrossSiteRule = "open" | "administration" | Inspector;
+type InspectedPath = {
+  [Path in RpcPath]: RulesOf<Path>["crossSite"] extends "inspect" ? Path : never;
+}[RpcPath];
 
-export const crossSiteRules: Readonly<Record<RpcPath, CrossSiteRule>> = {
-  "/etcdserverpb.KV/Range": "open",
-  "/etcdserverpb.KV/RangeStream": "open",
+/** Returns the inspector of a method whose `crossSite` rule is `inspect`. */
+export function inspectorOf(path: string): Inspector {
+  return inspectors[path as InspectedPath];
+}
+
+const inspectors: Readonly<Record<InspectedPath, Inspector>> = {
   "/etcdserverpb.KV/Put": writing(PutRequest, ({ key, value }) => [keyWrite(key, value)]),
   "/etcdserverpb.KV/DeleteRange": writing(DeleteRangeRequest, (request) => [rangeWrite(request)]),
   "/etcdserverpb.KV/Txn": writing(TxnRequest, (txn) =>
     writesOfTxn(txn).map((one) => (one.rangeEnd ? rangeWrite(one) : keyWrite(one.key, one.value))),
   ),
-  "/etcdserverpb.KV/Compact": "open",
-  "/etcdserverpb.Watch/Watch": "open",
 
-  "/etcdserverpb.Lease/LeaseGrant": "open",
   "/etcdserverpb.Lease/LeaseRevoke": inspector(LeaseRevokeRequest, ({ ID }) => ({ revokes: ID })),
-  "/etcdserverpb.Lease/LeaseKeepAlive": "open",
-  "/etcdserverpb.Lease/LeaseTimeToLive": "open",
-  "/etcdserverpb.Lease/LeaseLeases": "open",
-
-  "/etcdserverpb.Cluster/MemberAdd": "administration",
-  "/etcdserverpb.Cluster/MemberRemove": "administration",
-  "/etcdserverpb.Cluster/MemberUpdate": "administration",
-  "/etcdserverpb.Cluster/MemberList": "open",
-  "/etcdserverpb.Cluster/MemberPromote": "administration",
 
   "/etcdserverpb.Maintenance/Alarm": inspector(AlarmRequest, ({ action }) =>
     action === AlarmAction.GET ? { writes: [] } : "administration",
   ),
-  "/etcdserverpb.Maintenance/Status": "open",
-  "/etcdserverpb.Maintenance/Defragment": "administration",
-  "/etcdserverpb.Maintenance/Scrub": "administration",
-  "/etcdserverpb.Maintenance/Load": "administration",
-  "/etcdserverpb.Maintenance/Hash": "open",
-  "/etcdserverpb.Maintenance/HashKV": "open",
-  // Unlike a range over all keys, a snapshot contains the password hashes.
-  "/etcdserverpb.Maintenance/Snapshot": "administration",
-  "/etcdserverpb.Maintenance/MoveLeader": "administration",
-  "/etcdserverpb.Maintenance/Downgrade": "administration",
-
-  "/etcdserverpb.Auth/AuthEnable": "administration",
-  "/etcdserverpb.Auth/AuthDisable": "administration",
-  "/etcdserverpb.Auth/AuthStatus": "open",
-  "/etcdserverpb.Auth/Authenticate": "open",
-  "/etcdserverpb.Auth/UserAdd": "administration",
-  "/etcdserverpb.Auth/UserGet": "open",
-  "/etcdserverpb.Auth/UserList": "open",
-  "/etcdserverpb.Auth/UserDelete": "administration",
-  "/etcdserverpb.Auth/UserChangePassword": "administration",
-  "/etcdserverpb.Auth/UserGrantRole": "administration",
-  "/etcdserverpb.Auth/UserRevokeRole": "administration",
-  "/etcdserverpb.Auth/RoleAdd": "administration",
-  "/etcdserverpb.Auth/RoleGet": "open",
-  "/etcdserverpb.Auth/RoleList": "open",
-  "/etcdserverpb.Auth/RoleDelete": "administration",
-  "/etcdserverpb.Auth/RoleGrantPermission": "administration",
-  "/etcdserverpb.Auth/RoleRevokePermission": "administration",
 
   "/v3lockpb.Lock/Lock": writing(LockRequest, writesOfContender),
   "/v3lockpb.Lock/Unlock": writing(UnlockRequest, ({ key }) => [keyWrite(key)]),
@@ -101,15 +64,9 @@ export const crossSiteRules: Readonly<Record<RpcPath, CrossSiteRule>> = {
   "/v3electionpb.Election/Proclaim": writing(ProclaimRequest, ({ leader, value }) =>
     leader ? [keyWrite(leader.key, value)] : [],
   ),
-  "/v3electionpb.Election/Leader": "open",
-  "/v3electionpb.Election/Observe": "open",
   "/v3electionpb.Election/Resign": writing(ResignRequest, ({ leader }) =>
     leader ? [keyWrite(leader.key)] : [],
   ),
-
-  "/grpc.health.v1.Health/Check": "open",
-  "/grpc.health.v1.Health/List": "open",
-  "/grpc.health.v1.Health/Watch": "open",
 };
 
 interface Codec<Request> {
