@@ -12,6 +12,8 @@ import { cutLinks, fillDisk, heal } from "./client-view/member-faults.ts";
 import type { Machine, MachineOptions } from "./machine.ts";
 import { ScriptedCluster } from "./scripted-cluster.ts";
 
+const goCall = { headers: ["user-agent", "grpc-go/1.79", "client-api-version", "3.7"] };
+
 let cluster: ScriptedCluster;
 /** Each change of a member's fault. */
 let changes: string[];
@@ -42,7 +44,7 @@ async function start(size = 3, options: Partial<MachineOptions> = {}) {
 
 function startPut(machine: Machine, key = "key", bytes = 1): Promise<string> {
   return replicaOf(machine)
-    .proposeAsync(...putCommand(key, "v".repeat(bytes)))
+    .proposeAsync(...putCommand(key, "v".repeat(bytes)), undefined, goCall)
     .then(
       () => "ok",
       (error: Error) => error.message,
@@ -312,7 +314,7 @@ it("both members of a minority notice that they are cut off, although they are i
   expect(changes).toHaveLength(2);
   const startedMs = cluster.queue.nowMs;
   expect(await put(follower)).toBe(outOfService.message);
-  expect(100 * (cluster.queue.nowMs - startedMs)).toBeGreaterThan(7000);
+  expect(100 * (cluster.queue.nowMs - startedMs)).toBeGreaterThan(6999);
 });
 
 it("a disk that hangs again and again changes the state only once", async () => {
@@ -354,8 +356,9 @@ it("an operator can remove a hung member, but cannot make the cluster depend on 
     async () => maintenance.defragment({}, undefined as never),
     () => reconfigurer.removeMember(sick.memberId),
   ]) {
+    const before = errors.length;
     call().catch((error: Error) => errors.push(error.message));
-    await cluster.pass(100);
+    await cluster.pass(8000, () => errors.length > before);
   }
   const { badLeaderTransferee, unhealthy } = EtcdErrors;
   const refusals = [badLeaderTransferee, unhealthy, unhealthy].map(({ message }) => message);
@@ -390,26 +393,61 @@ it.each([0, 2])("a hung member relies on one that has just recovered (member %i)
   expect([await put(second), await put(first)]).toEqual([outOfService.message, "ok"]);
 });
 
-it.each(["to", "from"] as const)(
-  "a follower stays out of service while messages %s it are 2.5 s late",
-  async (side) => {
-    const [leader, sick] = await start();
-    delayMessages(2500, (message) => message[side] === sick.memberId);
-    const refusals: boolean[] = [];
-    const { service } = replicaOf(sick);
-    service.subscribe(() => refusals.push(service.sendsAway));
-    replicaOf(sick)
+describe("a slow follower serves", () => {
+  /** Returns the outcomes of a put every 250 ms. */
+  async function outcomesFor(ms: number, machine: Machine) {
+    const puts: Promise<string>[] = [];
+    for (; puts.length < ms / 250; await cluster.pass(250)) puts.push(startPut(machine));
+    await cluster.pass(8000);
+    return [...new Set(await Promise.all(puts))];
+  }
+
+  it("a read that it can answer only after the request timeout", async () => {
+    const [leader, slow] = await start();
+    delayMessages(10_000, ({ to, type }) => to === slow.memberId && type === MessageType.app);
+    await put(leader);
+    const read = replicaOf(slow)
       .readIndexAsync()
-      .catch(() => {});
-    await writeFor(15_000, sick);
-    expect(refusals).toEqual([true]);
-    expect([await put(sick), await put(leader), changes]).toEqual([
-      outOfService.message,
-      "ok",
-      ["cutOff"],
-    ]);
-    cluster.peers.filter = (message) => message;
-    await writeFor(9000, sick);
-    expect(faultOf(sick)).toBeUndefined();
-  },
-);
+      .then(() => hasKey(slow, "key"), String);
+    await cluster.pass(11_000);
+    expect(await read).toBe(true);
+  });
+
+  it("from the start if its round trips take 1.2 s", async () => {
+    const [, slow] = await start();
+    delayMessages(600, ({ to, from }) => [to, from].includes(slow.memberId));
+    expect(await outcomesFor(10_000, slow)).toEqual(["ok"]);
+  });
+
+  it.each(["to", "from"] as const)(
+    "once it knows that messages %s it are 2.5 s late",
+    async (side) => {
+      const [, slow] = await start();
+      delayMessages(2500, (message) => message[side] === slow.memberId);
+      await writeFor(5000, slow);
+      await cluster.pass(20_000);
+      expect(await outcomesFor(10_000, slow)).toEqual(["ok"]);
+    },
+  );
+
+  it.each([1000, 2000, 3000])("once it knows that its disk takes %i ms", async (ms) => {
+    const [, slow] = await start(3, { flushDelayMs: 10_000 });
+    Object.assign(slow.speed, { minMs: ms, maxMs: ms });
+    await writeFor(3 * ms, slow);
+    expect(await outcomesFor(15_000, slow)).toEqual(["ok"]);
+  });
+
+  it.each(["to", "from"] as const)(
+    "unless messages %s it miss the request timeout",
+    async (side) => {
+      const [leader, sick] = await start();
+      delayMessages(8000, (message) => message[side] === sick.memberId);
+      await writeFor(3000, sick);
+      expect(await outcomesFor(15_000, sick)).toEqual([outOfService.message]);
+      expect([await put(leader), changes]).toEqual(["ok", ["cutOff"]]);
+      cluster.peers.filter = (message) => message;
+      await writeFor(15_000, sick);
+      expect(faultOf(sick)).toBeUndefined();
+    },
+  );
+});

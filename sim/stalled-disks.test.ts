@@ -5,12 +5,15 @@ import { afterEach, describe, expect, it } from "vitest";
 import { LogWriter } from "../src/store/member/log/log-writer.ts";
 import { grantCommand, putCommand } from "../src/store/member/testing/member-world.ts";
 import { outOfService } from "../src/wire/errors.ts";
+import { repeatingHeaders } from "../src/wire/repeated-calls.ts";
 import { byLength } from "../test/support/length.ts";
 import type { Machine } from "./machine.ts";
 import { replaceMethod } from "./planted/patch.ts";
 import { ScriptedCluster } from "./scripted-cluster.ts";
 
 const seeds = Array.from({ length: byLength({ short: 1, full: 2, long: 4 }) }, (_, at) => at + 1);
+const repeated = { headers: repeatingHeaders };
+
 let cluster: ScriptedCluster;
 
 afterEach(() => cluster.stop());
@@ -261,8 +264,9 @@ it("a hung follower refuses requests at once, and queues a bounded number of wri
     sick.speed.hungPath = "/";
     void put(first);
     await pass(3000);
-    await expect(put(sick)).rejects.toThrow(outOfService.message);
-    await expect(replicaOf(sick).readIndexAsync()).rejects.toThrow(outOfService.message);
+    const write = replicaOf(sick).proposeAsync(...putCommand("key", "v"), undefined, repeated);
+    await expect(write).rejects.toThrow(outOfService.message);
+    await expect(replicaOf(sick).readIndexAsync(repeated)).rejects.toThrow(outOfService.message);
     await pass(120_000);
     expect(queued).toBeLessThan(1050);
   } finally {
@@ -283,7 +287,7 @@ it("a follower refuses reads at once when a hung flush has stopped it from apply
     await pass(100);
   }
   await pass(4000);
-  const reader = repeatCall(1000, () => replicaOf(sick).readIndexAsync());
+  const reader = repeatCall(1000, () => replicaOf(sick).readIndexAsync(repeated));
   await pass(100);
   expect(reader.errors).toEqual([outOfService.message]);
 });

@@ -2,8 +2,8 @@
 // etcd's client write, read, watch and hold leases, while one member after another has a fault.
 //
 // While a quorum is healthy, a client must lose no lease and wait at most 3 s for a call or an event.
-// Only the writes that were in flight on the failed member may fail. No write may apply twice, and the
-// state of a member must not flap.
+// Only the writes that were in flight on the failed member may fail, or wait for the request timeout. No
+// write may apply twice, and the state of a member must not flap.
 
 import { Random } from "../../src/base/random.ts";
 import {
@@ -34,6 +34,8 @@ export interface ClientViewResult {
 const maxWaitMs = 3000;
 /** A member notices its fault within this time, and accepts no write afterwards. */
 const noticeMs = 2000;
+/** The request timeout, and the time for a member to notice that it has passed. */
+const maxDoubtMs = 7500;
 const leaseTtl = 10;
 /** Time for a member to recover, and to forget that its disk has stalled. */
 const calmMs = 17_000;
@@ -205,20 +207,22 @@ class ClientView implements ClientViewResult {
   async #time(name: string, kind: "read" | "write", call: () => Promise<Buffer>) {
     const startedMs = this.#nowMs;
     this.counts.calls++;
-    const reply = await call().catch((error: Error) => {
-      const machine = this.#calledAt.get(name);
+    const isInDoubt = () => {
       const loss = kind === "write" ? this.#loss : undefined;
+      const machine = this.#calledAt.get(name) ?? loss?.machine;
+      return loss && startedMs < loss.sinceMs + noticeMs && machine === loss.machine;
+    };
+    const reply = await call().catch((error: Error) => {
       const text = `a ${kind} of ${name} fails: ${error.message}`;
       this.counts.failed++;
       this.eventLog.note(name, () => text);
-      const isExcused =
-        loss && startedMs < loss.sinceMs + noticeMs && (machine ?? loss.machine) === loss.machine;
-      if (!isExcused) this.#report("errors", text);
+      if (!isInDoubt()) this.#report("errors", text);
       return undefined;
     });
-    this.#calledAt.delete(name);
     const waitMs = Math.round(this.#nowMs - startedMs);
-    if (waitMs > maxWaitMs) this.#report("waits", `a ${kind} of ${name} takes ${waitMs} ms`);
+    if (waitMs > (isInDoubt() ? maxDoubtMs : maxWaitMs))
+      this.#report("waits", `a ${kind} of ${name} takes ${waitMs} ms`);
+    this.#calledAt.delete(name);
     return reply;
   }
 

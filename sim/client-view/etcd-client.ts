@@ -1,4 +1,4 @@
-// A model of etcd's Go client with all endpoints, on a real gRPC channel. It knows nothing about
+// A model of etcd's Go client on a real gRPC channel. It knows nothing about
 // Portal. Its rules and times are those of go.etcd.io/etcd/client/v3 at v3.7.3:
 //
 // - Calls and streams go to the connected members in turn, and wait for a connection.
@@ -13,6 +13,8 @@ import { systemClock } from "../../src/io/time/clock.ts";
 import { delay } from "../../src/io/time/delay.ts";
 import { Channel } from "../../src/rpc/grpc/client/channel.ts";
 import type { ClientCallHandle } from "../../src/rpc/grpc/client-types.ts";
+import { Metadata } from "../../src/rpc/grpc/metadata.ts";
+import { EtcdErrors } from "../../src/wire/errors.ts";
 import type { Event } from "../../src/wire/generated/kv.ts";
 import {
   LeaseKeepAliveRequest,
@@ -23,7 +25,7 @@ import {
 
 const maxAttempts = 100;
 const backoffMs = 25;
-const timeoutMs = 10_000;
+const version = { "client-api-version": "3.7" };
 const watchBackoffMs = 100;
 const leaseLoopMs = 500;
 const unsentTexts = ["there is no address available", "there is no connection available"];
@@ -31,16 +33,22 @@ const unsentTexts = ["there is no address available", "there is no connection av
 export class EtcdClient {
   readonly #channel: Channel;
   readonly #quorum: number;
+  readonly #timeoutMs: number;
   #isClosed = false;
 
-  constructor(endpoints: readonly string[]) {
-    this.#channel = new Channel(endpoints, { balancer: "round_robin" });
+  constructor(endpoints: readonly string[], timeoutMs = 10_000) {
+    this.#timeoutMs = timeoutMs;
+    this.#channel = new Channel(endpoints, { balancer: "round_robin", userAgent: "grpc-go/1.79" });
     this.#channel.connect();
     this.#quorum = Math.floor(endpoints.length / 2) + 1;
   }
 
   async call(method: string, request: Uint8Array, kind: "read" | "write"): Promise<Buffer> {
-    const options = { deadlineMs: systemClock.now() + timeoutMs, waitForReady: true };
+    const options = {
+      deadlineMs: systemClock.now() + this.#timeoutMs,
+      waitForReady: true,
+      metadata: new Metadata(version),
+    };
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#channel.rawUnary(`/etcdserverpb.${method}`, request, options);
@@ -54,11 +62,11 @@ export class EtcdClient {
     }
   }
 
-  /** Watches all keys from the first revision on. Resolves when the watch ends for good. */
-  async watch(onEvent: (event: Event) => void): Promise<void> {
+  /** Watches all keys from the first revision on. Resolves when the watch ends for good, but rejects for a lost leader. */
+  async watch(onEvent: (event: Event) => void, { requiresLeader = false } = {}): Promise<void> {
     const value = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), startRevision: 1 };
     while (!this.#isClosed) {
-      const { handle, ended } = this.#open("Watch/Watch", (message) => {
+      const { handle, ended } = this.#open("Watch/Watch", requiresLeader, (message) => {
         for (const event of WatchResponse.decode(message).events) {
           value.startRevision = (event.kv?.modRevision ?? 0) + 1;
           onEvent(event);
@@ -66,7 +74,9 @@ export class EtcdClient {
       });
       const request = WatchRequest.fromPartial({ requestUnion: { $case: "createRequest", value } });
       write(handle, WatchRequest.encode(request).finish());
-      if ((await ended) !== Status.UNAVAILABLE) return;
+      const { code, text } = await ended;
+      if (text === EtcdErrors.noLeader.message) throw new Error(text);
+      if (code !== Status.UNAVAILABLE) return;
       await delay(systemClock, watchBackoffMs);
     }
   }
@@ -81,7 +91,7 @@ export class EtcdClient {
         write(stream, LeaseKeepAliveRequest.encode({ ID }).finish());
     };
     const open = async (): Promise<void> => {
-      const { handle, ended } = this.#open("Lease/LeaseKeepAlive", (message) => {
+      const { handle, ended } = this.#open("Lease/LeaseKeepAlive", true, (message) => {
         const ttlMs = 1000 * LeaseKeepAliveResponse.decode(message).TTL;
         [dueMs, deadlineMs] = [systemClock.now() + ttlMs / 3, systemClock.now() + ttlMs];
       });
@@ -105,17 +115,20 @@ export class EtcdClient {
     return this.#channel.close();
   }
 
-  #open(method: string, onMessage: (message: Buffer) => void) {
-    const { promise: ended, resolve } = withResolvers<number>();
+  #open(method: string, requiresLeader: boolean, onMessage: (message: Buffer) => void) {
+    const { promise: ended, resolve } = withResolvers<{ code: number; text: string }>();
     const handle = this.#channel.rawStream(
       `/etcdserverpb.${method}`,
       {
         onHeaders() {},
         onDrain() {},
         onMessage: (message, start, end) => onMessage(message.subarray(start, end)),
-        onEnd: (code) => resolve(code),
+        onEnd: (code, text) => resolve({ code, text }),
       },
-      { waitForReady: true },
+      {
+        waitForReady: true,
+        metadata: new Metadata({ ...version, hasleader: String(requiresLeader) }),
+      },
     );
     return { handle, ended };
   }

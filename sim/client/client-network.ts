@@ -89,6 +89,7 @@ export class ClientNetwork {
     const clock = new MemberClock(this.#cluster.queue, machine.life, machine.time);
     const { electionTimeoutMs } = config.member;
     const guard = new ClusterGuard({ clock, electionTimeoutMs, replica: () => replica });
+    const serviceGuard = new ServiceGuard(config.member, { replica, clock });
     const writeOrder = new WriteOrder();
     const admission = new InFlight(config.inFlight);
     const links = new WeakMap<object, Link>();
@@ -102,9 +103,9 @@ export class ClientNetwork {
       {
         sharesContext: true,
         admission,
-        interceptors: [observer, new ServiceGuard(replica, clock), guard, writeOrder],
+        interceptors: [observer, serviceGuard, guard, writeOrder],
       },
-      { clock },
+      { clock, beforeFailure: serviceGuard.beforeFailure },
     );
     if (!this.#keepsOrder) this.#reorder(grpc, clock);
     const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges), writeOrder };

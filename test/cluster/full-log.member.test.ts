@@ -18,7 +18,7 @@ import { freePorts } from "../support/free-ports.mjs";
 
 const message = "etcdserver: mvcc: database space exceeded";
 const cause = "the disk is full: no space left for the log";
-const refusal = "there is no connection available";
+const closed = { cause: { code: "UND_ERR_SOCKET" } };
 const problem = "the member is out of service because its disk is full";
 
 type Member = Awaited<ReturnType<typeof startMembers>>[number];
@@ -64,11 +64,13 @@ test("a member with the only full disk says so, serves its operators, and return
   });
   expect((await fetch(`${sick.url}/livez`)).status).toBe(200);
   expect(await (await fetch(`${sick.url}/metrics`)).text()).toContain("portal_out_of_service 1");
-  expect(await putJson(sick)).toEqual({
-    code: 14,
-    message: refusal,
-    cause: `${problem}; use another member`,
+  await expect(putJson(sick)).rejects.toMatchObject(closed);
+  await using impatient = new Client({
+    endpoints: sick.url,
+    timeoutMs: 120_000,
+    retry: { attempts: 1 },
   });
+  await expect(impatient.put("k", "v")).rejects.toThrow(`${problem}; use another member`);
   await using operator = new Client({ endpoints: sick.url, timeoutMs: 120_000 });
   expect((await operator.maintenance.status()).errors).toContain(problem);
   expect((await operator.maintenance.alarms()).alarms).toEqual([{ memberId, alarm: "nospace" }]);
@@ -114,21 +116,17 @@ test("an operator can log in at a member that is out of service", async () => {
   await post(sick, "auth/enable", {});
   await using root = new Client({ endpoints: well.url, auth: user, timeoutMs: 120_000 });
   await fill(root);
-  const token = await vi.waitUntil(
-    async () => (await post(sick, "auth/authenticate", user)).token,
-    patience,
-  );
+  const { token } = await vi.waitFor(() => post(sick, "auth/authenticate", user), patience);
   expect(await post(sick, "maintenance/status", {}, token)).toMatchObject({
     errors: expect.arrayContaining([problem]),
   });
   expect(await post(well, "kv/put", { key: "aw==" }, token)).toHaveProperty("header");
-  const refused = { code: 14, message: refusal };
-  expect(await post(sick, "auth/authenticate", { ...user, password: "wrong" })).toMatchObject(
-    refused,
-  );
+  await expect(
+    post(sick, "auth/authenticate", { ...user, password: "wrong" }),
+  ).rejects.toMatchObject(closed);
   // The member cannot learn the token of a later login elsewhere, and must not make its caller wait.
   const later = await post(well, "auth/authenticate", user);
-  expect(await post(sick, "kv/put", { key: "aw==" }, later.token)).toMatchObject(refused);
+  await expect(post(sick, "kv/put", { key: "aw==" }, later.token)).rejects.toMatchObject(closed);
 });
 
 test("a caller that waits for a lock is sent away, and keeps its place", async () => {
@@ -139,11 +137,11 @@ test("a caller that waits for a lock is sent away, and keeps its place", async (
     post(member, "lock/lock", { name: btoa("a"), lease });
   for (const ID of [1, 2]) await post(well, "lease/grant", { ID, TTL: 600 });
   await lock(well, 1);
-  const waiting = lock(sick, 2);
+  const waiting = lock(sick, 2).catch((error: unknown) => error);
   await expect.poll(() => sick.client.get("a/2")).toBeDefined();
   const place = (await well.client.get("a/2"))?.createRevision;
   await fill();
-  expect(await waiting).toMatchObject({ code: 14, message: refusal });
+  expect(await waiting).toMatchObject(closed);
   await well.client.delete("a/1");
   expect(await lock(well, 2)).toMatchObject({ key: btoa("a/2") });
   expect((await well.client.get("a/2"))?.createRevision).toBe(place);

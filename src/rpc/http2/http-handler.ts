@@ -75,6 +75,8 @@ export interface HttpReply {
   write(chunk: Uint8Array): Promise<void>;
   /** Completes a streamed response. */
   end(): void;
+  /** @internal Closes the connection without a response. Only HTTP/1 supports this. */
+  hangUp?(): void;
   /**
    * Called if the request's signal aborts after this property is set. It is cheaper than listening
    * to the signal.

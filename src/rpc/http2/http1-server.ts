@@ -228,6 +228,10 @@ class Http1Reply implements HttpReply {
     });
   }
 
+  hangUp(): void {
+    this.#response.destroy();
+  }
+
   end(): void {
     this.#response.end();
   }

@@ -4,6 +4,7 @@
 import type { CallTap } from "../../base/call-tap.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
+import { repeatingHeaders } from "../../wire/repeated-calls.ts";
 import type { FrameTarget } from "../frames/write-frame.ts";
 import {
   type RequestRanges,
@@ -73,6 +74,11 @@ export class NativeCall implements RequestRanges {
     this.valueStart = view.valueStart;
     this.valueEnd = view.valueEnd;
     this.isPlain = view.isPlain;
+  }
+
+  /** @internal The native protocol requires its clients to repeat a refused call. */
+  get headers(): readonly string[] {
+    return repeatingHeaders;
   }
 
   get hasId(): boolean {

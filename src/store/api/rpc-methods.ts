@@ -110,6 +110,7 @@ const table = {
     learner: "refuse",
     metrics: { requestType: "Compaction" },
     gateway: ["/v3/kv/compaction"],
+    outOfService: "refuse",
     proxy: "custom",
   },
 

@@ -1,15 +1,16 @@
-// Sends clients away from a member that is out of service (member/service/service-state.ts).
+// Sends clients away from a member that is out of service. member/service/service-state.ts decides
+// when that happens, and to which calls.
 //
 // The replica itself refuses writes and linearizable reads. This guard adds what only the API can do:
 //
-// - It ends and refuses watch streams, which would stay silent. Clients resume them on another member.
-// - It does the same for renewals and TimeToLive if the member is cut off. Otherwise they are served,
-//   because a follower forwards them without its disk.
-// - It sends GOAWAY on a connection that has been refused, and the listener delays the next handshake
+// - It refuses and ends the other calls that need the cluster, such as watches (see rpc-methods.ts).
+// - It sends GOAWAY with a refusal, and the listener delays the next handshake
 //   (server/held-connections.ts). That takes the member out of a client's rotation for long enough
 //   to reopen its streams. Refusals alone would not do: etcd's client shares one round-robin counter
 //   among all calls, so a regular workload can lead a stream back to this member every time. A client
-//   that uses one address at a time, or a load balancer, also gets to choose again.
+//   that knows no other member waits for the handshake, instead of using up its attempts.
+// - A call that its client would not repeat is refused only where etcd would have exited. It then gets
+//   REFUSED_STREAM instead of a status, so that its gRPC library tries another connection.
 //
 // Closing the listener would move every client too, but operators need the member's status most at
 // this time, and serializable reads are promised to work without a quorum.
@@ -17,83 +18,101 @@
 import type { Clock } from "../../io/time/clock.ts";
 import { ServerCallBase } from "../../rpc/grpc/server/server-call.ts";
 import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc/server-types.ts";
-import type { Http2Session } from "../../rpc/http2/types.ts";
+import { ErrorCode, type Http2Session } from "../../rpc/http2/types.ts";
 import { outOfService, toStatusError } from "../../wire/errors.ts";
+import { isRepeated, repetitionOf } from "../../wire/repeated-calls.ts";
 import type { Replica } from "../member/replica/replica.ts";
-import type { RpcPath } from "./rpc-methods.ts";
+import { LocalCall } from "./gateway/local-call.ts";
+import { rulesOf } from "./rpc-methods.ts";
 
-type GuardedReplica = Pick<Replica, "service" | "leaderlessSinceMs">;
+export interface ServiceGuardDependencies {
+  readonly replica: Pick<Replica, "service" | "leaderlessSinceMs">;
+  readonly clock: Clock;
+}
 
 /** etcd's client reopens a keep-alive stream after 500 ms, and etcdctl gives a connection 2 s. */
 export const handshakeDelayMs = 750;
-/** A client that has come back keeps its connection for this long, because it may have no other. */
+/** A client that has come back and does not count its attempts keeps its connection for this long. */
 const minConnectionMs = 2000;
-/** The methods that the replica would not refuse, with the faults for which this guard does. */
-const refusedMethods: ReadonlyMap<string, "any" | "cutOff"> = new Map<RpcPath, "any" | "cutOff">([
-  ["/etcdserverpb.Watch/Watch", "any"],
-  ["/etcdserverpb.Lease/LeaseLeases", "any"],
-  ["/etcdserverpb.Lease/LeaseKeepAlive", "cutOff"],
-  ["/etcdserverpb.Lease/LeaseTimeToLive", "cutOff"],
-]);
+/** etcd ends the streams that require a leader at most this many election timeouts after it has lost one. */
+const electionsToWait = 3;
 
 export class ServiceGuard implements ServerInterceptor {
-  readonly #replica: GuardedReplica;
+  readonly #leaderWaitMs: number;
+  readonly #replica: ServiceGuardDependencies["replica"];
   readonly #clock: Clock;
-  /** The open calls of `refusedMethods`. */
+  /** The open calls that a fault interrupts. */
   readonly #calls = new Set<ServerCallBase>();
   /** The time of the first call of each connection that was opened while clients were sent away. */
   readonly #openedMs = new WeakMap<Http2Session, number>();
+  #changedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: GuardedReplica, clock: Clock) {
+  constructor(
+    options: { readonly electionTimeoutMs: number },
+    { replica, clock }: ServiceGuardDependencies,
+  ) {
+    this.#leaderWaitMs = electionsToWait * options.electionTimeoutMs;
     this.#replica = replica;
     this.#clock = clock;
     replica.service.subscribe(() => {
-      for (const call of this.#calls) {
-        if (!this.#refuses(call)) continue;
-        this.#goAway(call);
-        call.failCall(outOfService);
-      }
+      this.#changedMs = clock.now();
+      for (const call of this.#calls) if (this.#refusesMethod(call)) call.failCall(outOfService);
     });
   }
 
   readonly begin = (call: ServerCall): CallObserver | undefined => {
-    const isTracked = refusedMethods.has(call.method.path);
-    const { sendsAway } = this.#replica.service;
-    if (!(isTracked || sendsAway) || !(call instanceof ServerCallBase)) return undefined;
-    if (sendsAway) this.#admit(call);
-    if (isTracked) this.#calls.add(call);
-    return {
-      onEnd: (code) => {
-        this.#calls.delete(call);
-        if (code === outOfService.code && this.#replica.service.sendsAway) this.#goAway(call);
-      },
-    };
+    if (!(call instanceof ServerCallBase)) return undefined;
+    const { service, leaderlessSinceMs } = this.#replica;
+    if (service.sendsAway || leaderlessSinceMs !== undefined) this.#admit(call);
+    const rule = rulesOf(call.method.path).outOfService;
+    if (rule === undefined || rule === "refuse") return undefined;
+    this.#calls.add(call);
+    return { onEnd: () => this.#calls.delete(call) };
   };
 
-  /** Throws if a member that sends its clients away must refuse the call before its handler runs. */
+  /** Must be called before the server sends the status of a failed call. */
+  readonly beforeFailure = (call: ServerCallBase, message: string): void => {
+    const { stream } = call;
+    if (message !== outOfService.message || stream instanceof LocalCall) return;
+    const { session } = stream;
+    const repetition = repetitionOf(call);
+    const ageMs = this.#clock.now() - (this.#openedMs.get(session) ?? Number.NEGATIVE_INFINITY);
+    const mayStay = this.#replica.service.sendsAway
+      ? repetition === "always" && ageMs < minConnectionMs
+      : repetition !== "never";
+    // The other calls in flight on the connection may take as long as they need.
+    if (!mayStay && !session.draining) void session.shutdown(Number.POSITIVE_INFINITY);
+    if (repetition === "never" && call.sentBytes === 0) stream.reset(ErrorCode.REFUSED_STREAM);
+  };
+
+  /** Throws if the call must be refused before its handler runs. */
   #admit(call: ServerCallBase): void {
     const { service, leaderlessSinceMs } = this.#replica;
     const { session } = call.stream;
-    if (session.streamsStarted <= 1) this.#openedMs.set(session, this.#clock.now());
-    // A client that requires a leader has asked to learn of a partition, and may know no other member.
-    // ClusterGuard answers it as etcd does. Any other fault is no reason to report a lost leader.
+    if (service.sendsAway && session.streamsStarted <= 1)
+      this.#openedMs.set(session, this.#clock.now());
     const lacksLeader =
       leaderlessSinceMs !== undefined && call.metadata.get("hasleader") === "true";
-    if (lacksLeader ? service.fault === "cutOff" : !this.#refuses(call)) return;
-    this.#goAway(call);
-    throw toStatusError(outOfService);
+    if (lacksLeader ? this.#hidesLostLeader(call, leaderlessSinceMs) : this.#refusesMethod(call))
+      throw toStatusError(outOfService);
   }
 
-  #refuses({ method: { path } }: ServerCall): boolean {
-    const { sendsAway, fault } = this.#replica.service;
-    const rule = refusedMethods.get(path);
-    return sendsAway && (rule === "any" || rule === fault);
+  /**
+   * A client that requires a leader has asked to learn of a partition, which ClusterGuard reports as
+   * etcd does. Any other fault is no reason to report a lost leader. The call may also repeat one that
+   * this member has interrupted, and must not learn of the partition earlier than that one would have.
+   */
+  #hidesLostLeader(call: ServerCall, sinceMs: number): boolean {
+    const { service } = this.#replica;
+    if (service.refuses(call) && service.fault !== "cutOff") return true;
+    const hasInterrupted = service.sendsAway || this.#changedMs >= sinceMs;
+    return hasInterrupted && isRepeated(call) && this.#clock.now() - sinceMs < this.#leaderWaitMs;
   }
 
-  /** The calls in flight on the connection may take as long as they need. */
-  #goAway({ stream: { session } }: ServerCallBase): void {
-    const openedMs = this.#openedMs.get(session) ?? Number.NEGATIVE_INFINITY;
-    if (!session.draining && this.#clock.now() - openedMs >= minConnectionMs)
-      void session.shutdown(Number.POSITIVE_INFINITY);
+  #refusesMethod(call: ServerCall): boolean {
+    const { service } = this.#replica;
+    const rule = rulesOf(call.method.path).outOfService;
+    const applies = rule === "interruptIfCutOff" ? service.fault === "cutOff" : rule !== undefined;
+    return applies && service.refuses(call);
   }
 }

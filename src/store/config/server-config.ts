@@ -184,3 +184,8 @@ function ignoredFlagWarnings({ featureGates }: ServerConfig, texts: FlagTexts): 
     warnings.push(`accepted for compatibility, but ignored: ${ignored.join(", ")}`);
   return warnings;
 }
+
+/** Returns the time in milliseconds after which etcd gives up a request that waits for the cluster. */
+export function requestTimeoutOf({ member }: Pick<ServerConfig, "member">): number {
+  return 5000 + 2 * member.electionTimeoutMs;
+}

@@ -10,6 +10,7 @@ import type {
   RawUnaryCall,
   RawUnaryHandler,
 } from "../../rpc/grpc/server-types.ts";
+import { isRepeated } from "../../wire/repeated-calls.ts";
 import { forwardedMetadataOf, type UnaryOptions, type Upstream } from "./upstream.ts";
 
 /**
@@ -79,7 +80,7 @@ export class StreamRelay implements RawStreamHandler {
       onDrain: () => client.resume(),
       onEnd: (code, message) => client.end(relayed(code), message),
     };
-    this.#server = upstream.stream(path, listener, forwardedMetadataOf(client));
+    this.#server = upstream.stream(path, listener, forwardedMetadataOf(client), isRepeated(client));
   }
 
   onMessage(message: Buffer, start: number, end: number): void {

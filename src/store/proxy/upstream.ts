@@ -20,6 +20,7 @@ import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
 import { onBehalfOfMetadata } from "../../wire/audit-record.ts";
 import { MemberListRequest, MemberListResponse } from "../../wire/generated/rpc.ts";
+import { repeatsMetadata } from "../../wire/repeated-calls.ts";
 import { archiveMetadata } from "../../wire/snapshot-format.ts";
 
 export interface UpstreamOptions {
@@ -91,11 +92,11 @@ export class Upstream {
   /** Makes a unary call with retries. Rejects with an `RpcError`. */
   async unary(path: string, message: Uint8Array, options: UnaryOptions = {}): Promise<Buffer> {
     const { forwarded, isRead = false, ...callOptions } = options;
-    const call: CallOptions =
-      forwarded === undefined ? callOptions : { ...callOptions, metadata: forwarded };
     let retries: Retries | undefined;
     for (;;) {
       try {
+        // The last attempt waits for its member, because a refusal would reach the proxy's client.
+        const call = { ...callOptions, ...metadataOption(forwarded, retries?.hasMore ?? true) };
         return await this.#channel.rawUnary(path, message, call);
       } catch (failure) {
         const error = markRefusal(failure);
@@ -106,12 +107,14 @@ export class Upstream {
     }
   }
 
+  /** `isRepeated` states that the stream is opened again if a member that is out of service ends it. */
   stream(
     path: string,
     listener: ClientCallListener,
     forwarded?: ForwardedMetadata,
+    isRepeated = true,
   ): ClientCallHandle {
-    const options = forwarded === undefined ? {} : { metadata: forwarded };
+    const options = metadataOption(forwarded, isRepeated);
     return this.#channel.rawStream(path, listener, options);
   }
 
@@ -124,6 +127,7 @@ export class Upstream {
   #open(): Channel {
     const channel = new Channel(this.#endpoints, {
       ...onlyGrpcProxy(),
+      userAgent: "portal-proxy",
       balancer: "round_robin",
       // Keep the backoff short, because many clients wait for a restarting member.
       backoff: { initialMs: 250, maxMs: 10_000 },
@@ -168,6 +172,14 @@ export class Upstream {
     this.#log.info("the cluster's endpoints have changed", { endpoints });
     void former.close(graceMs);
   }
+}
+
+/** Members assume from the user agent that the proxy repeats a refused call. */
+function metadataOption(forwarded: ForwardedMetadata, isRepeated: boolean): CallOptions {
+  if (isRepeated) return forwarded === undefined ? {} : { metadata: forwarded };
+  const metadata = forwarded?.clone() ?? new Metadata();
+  metadata.set(repeatsMetadata, "false");
+  return { metadata };
 }
 
 function borrowed(channel: Channel): Transport {

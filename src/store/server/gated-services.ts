@@ -3,10 +3,11 @@
 // services do, so that a member is alive while it opens or repairs its data.
 
 import { setMaxListeners } from "node:events";
+import { anySignal } from "../../base/async/abort.ts";
 import { Status } from "../../base/status.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { plainRejection } from "../../io/net/http-header-limits.ts";
-import type { HttpHandler, HttpReply } from "../../rpc/http2/http-handler.ts";
+import type { HttpHandler, HttpReply, HttpRequest } from "../../rpc/http2/http-handler.ts";
 import { ignoringReceiver } from "../../rpc/http2/stream.ts";
 import { ErrorCode, type ServerHandler } from "../../rpc/http2/types.ts";
 import type { NativeCall } from "../../rpc/native/native-call.ts";
@@ -17,8 +18,8 @@ import { sendStatus } from "../api/gateway/gateway-status.ts";
 import { textReply } from "../api/http/endpoint.ts";
 import type { HttpRouter } from "../api/http/http-router.ts";
 import { parseTarget } from "../api/http/serve-endpoint.ts";
-import type { ServerConfig } from "../config/server-config.ts";
-import { kindOfClientPath, MemberGate } from "./member-gate.ts";
+import { requestTimeoutOf, type ServerConfig } from "../config/server-config.ts";
+import { kindOfClientPath, MemberGate, type RequestKind } from "./member-gate.ts";
 import { httpWithoutReplica } from "./member-http.ts";
 import type { MemberServices } from "./member-services.ts";
 
@@ -39,8 +40,10 @@ export class GatedServices {
   services: MemberServices | undefined;
   readonly clientHttp: HttpHandler;
   readonly metricsHttp: HttpHandler;
+  readonly #config: ServerConfig;
 
   constructor(config: ServerConfig, diskMonitor?: DiskMonitor) {
+    this.#config = config;
     let fallback: HttpRouter | undefined;
     const router = () => {
       if (this.services) return this.services.http;
@@ -72,16 +75,25 @@ export class GatedServices {
     const handle: HttpHandler = (request, reply) => {
       if (this.gate.serves("other")) return current()(request, reply);
       const { path } = parseTarget(request.path);
-      const waiter = { bytes: request.body.length, signal: request.signal };
       const kind = kindOfClientPath(path);
       // An earlier waiting request may find damage, so the gate is asked again.
-      return new Promise((resolve) => this.gate.admit(kind, waiter, resolve)).then(() =>
+      return this.#waitAtGate(path, request).then(() =>
         this.gate.serves(kind) ? current()(request, reply) : refuse(path, reply, this.gate),
       );
     };
     handle.refusal = (status, reason, headers) =>
       current().refusal?.(status, reason, headers) ?? plainRejection(status, reason);
     return Object.assign(handle, { takesWebSockets: true });
+  }
+
+  async #waitAtGate(path: string, { body, signal }: HttpRequest): Promise<void> {
+    const admit = (kind: RequestKind, signal: AbortSignal) =>
+      new Promise((resolve) => this.gate.admit(kind, { bytes: body.length, signal }, resolve));
+    if (Gateway.owns(path)) {
+      const limit = anySignal([signal, AbortSignal.timeout(requestTimeoutOf(this.#config))]);
+      await admit("json", limit.signal).finally(limit.dispose);
+    }
+    await admit(kindOfClientPath(path), signal);
   }
 }
 

@@ -39,6 +39,7 @@ export function holdingNetwork(network: Network, gate: MemberGate): Network {
     };
     const timer = gate.isStarting ? undefined : systemClock.setTimer(handshakeDelayMs, pass);
     const unsubscribe = gate.subscribe(() => {
+      if (timer && gate.sendsAway) return;
       if (gate.serves("call")) pass();
       else if (!gate.isStarting) connection.destroy();
     });

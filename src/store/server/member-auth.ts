@@ -14,7 +14,7 @@ import { PasswordWorkers } from "../api/auth/password-workers.ts";
 import { SimpleTokenProvider } from "../api/auth/simple-token-provider.ts";
 import { noTokenProvider, type TokenProvider } from "../api/auth/token-provider.ts";
 import { type JwtSettings, readJwtKeys } from "../config/auth-token.ts";
-import type { ServerConfig } from "../config/server-config.ts";
+import { requestTimeoutOf, type ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica/member-replica.ts";
 import { reportMissingAddon } from "./missing-addon.ts";
 
@@ -82,13 +82,12 @@ function tokenKind(
     return new JwtTokenProvider({ ...dependencies, signer: new JwtSigner(keys) });
   if (auth.token.kind !== "simple") return noTokenProvider;
   const appliedIndex = () => replica.appliedIndex;
-  const sendsAway = () => replica.service.sendsAway;
   const whenCaughtUp = (onReadable: () => void) => replica.readIndex({ onReadable, fail() {} });
-  const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * member.electionTimeoutMs };
+  const options = { ttlMs: auth.tokenTtlMs, waitMs: requestTimeoutOf({ member }) };
   return new SimpleTokenProvider(options, {
     ...dependencies,
     appliedIndex,
-    sendsAway,
+    refuses: replica.service.refuses,
     whenCaughtUp,
   });
 }

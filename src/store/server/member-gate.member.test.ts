@@ -145,6 +145,22 @@ test("a client that knows only a starting member names the cause", async () => {
   await expect.poll(() => caller.get("key")).toContain("may still be starting");
 });
 
+test("a JSON call waits for a repair instead of failing, so that its client can move or succeed", async () => {
+  const services = new GatedServices(buildServerConfig("portal", new Map()).config);
+  const [client, send] = [vi.fn(), vi.fn()];
+  const { signal } = new AbortController();
+  services.gate.onSuspended();
+  const handled = services.clientHttp(
+    { path: "/v3/kv/txn", body: [], signal } as never,
+    { send } as never,
+  );
+  await new Promise(setImmediate);
+  services.services = { http: { client } } as never;
+  services.gate.onComplete();
+  await handled;
+  expect([client.mock.calls.length, send.mock.calls]).toEqual([1, []]);
+});
+
 test("decides each waiting request once if the first one finds damage", () => {
   const gate = new MemberGate();
   const waiter = { bytes: 0, signal: new AbortController().signal };

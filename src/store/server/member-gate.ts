@@ -42,6 +42,8 @@ export type RequestKind =
   | "bootstrap"
   /** A gRPC call, or a call that a peer forwards. Its sender can try another member. */
   | "call"
+  /** A JSON call within the request timeout. Clients such as Patroni move only if they get no answer. */
+  | "json"
   /** Any other HTTP request or native message. Its sender may know only this member. */
   | "other";
 
@@ -51,18 +53,18 @@ type Verdict = "serve" | "wait" | "refuse";
 // biome-ignore format: This is a table.
 const verdicts = {
   /** Discovery, a takeover or the replay of the WAL is in progress. There is no replica yet. */
-  opening:    { health: "serve",  metrics: "refuse", bootstrap: "refuse", call: "refuse", other: "wait" },
+  opening:    { health: "serve",  metrics: "refuse", bootstrap: "refuse", call: "refuse", json: "wait",   other: "wait" },
   /** Damage was found, and there is no replica until the repair opens the next one. */
-  repairing:  { health: "serve",  metrics: "serve",  bootstrap: "refuse", call: "refuse", other: "refuse" },
+  repairing:  { health: "serve",  metrics: "serve",  bootstrap: "refuse", call: "refuse", json: "wait",   other: "refuse" },
   /** The replica is open, and waits for a leader or for the entries that it lacks. */
-  catchingUp: { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "refuse", other: "wait" },
+  catchingUp: { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "refuse", json: "wait",   other: "wait" },
   /** Catching up takes longer than an ordinary election, so there is no telling when it ends. */
-  delayed:    { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "refuse", other: "refuse" },
-  serving:    { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "serve",  other: "serve" },
+  delayed:    { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "refuse", json: "wait",   other: "refuse" },
+  serving:    { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "serve",  json: "serve",  other: "serve" },
   /** The state is still complete. Open connections drain, and long-lived streams are ended. */
-  stopping:   { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "serve",  other: "serve" },
+  stopping:   { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "serve",  json: "serve",  other: "serve" },
   /** The member closes without a complete replica. */
-  abandoned:  { health: "refuse", metrics: "refuse", bootstrap: "refuse", call: "refuse", other: "refuse" },
+  abandoned:  { health: "refuse", metrics: "refuse", bootstrap: "refuse", call: "refuse", json: "refuse", other: "refuse" },
 } as const satisfies Record<string, Record<RequestKind, Verdict>>;
 
 export type MemberState = keyof typeof verdicts;
@@ -100,12 +102,16 @@ export class MemberGate {
   readonly repairStatus = new RepairStatus();
   /** Lists the certificates in use. Like the repair status, they are reported in every state. */
   certificates: () => readonly CertificateReport[] = () => [];
-  /** True while the replica is out of service and refuses the calls that need the cluster. */
-  sendsAway = false;
   readonly #listeners = new Set<() => void>();
   readonly #waiting = new ByteBudget(maxWaitingBytes);
   #state: MemberState = "opening";
+  #sendsAway = false;
   #timer: Timer | undefined;
+
+  /** True while the replica is out of service and cannot answer the calls that need the cluster. */
+  get sendsAway(): boolean {
+    return this.#sendsAway;
+  }
 
   /** True while the member works towards serving, after its start or during a repair. */
   get isStarting(): boolean {
@@ -161,6 +167,11 @@ export class MemberGate {
     this.#enter("serving");
   }
 
+  onServiceChanged(sendsAway: boolean): void {
+    this.#sendsAway = sendsAway;
+    this.#notify();
+  }
+
   onSuspended(): void {
     this.#enter(["stopping", "abandoned"].includes(this.#state) ? "abandoned" : "repairing");
   }
@@ -172,7 +183,11 @@ export class MemberGate {
   #enter(state: MemberState): void {
     this.#timer?.cancel();
     this.#state = state;
-    if (state !== "serving") this.sendsAway = false;
+    if (state !== "serving") this.#sendsAway = false;
+    this.#notify();
+  }
+
+  #notify(): void {
     // A listener may change the state again, which unsubscribes others.
     for (const listener of [...this.#listeners]) if (this.#listeners.has(listener)) listener();
   }

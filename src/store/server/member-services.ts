@@ -120,8 +120,9 @@ export function memberServices(
   const tracing = memberTracing(config.tracing, log);
   const causeOfFailure = (text: string) => causeOf(text, replica, config);
   const writeOrder = new WriteOrder();
+  const serviceGuard = new ServiceGuard(config.member, { replica, clock });
   const guards = [
-    new ServiceGuard(replica, clock),
+    serviceGuard,
     guard,
     new AuthGuard(callers, writeOrder),
     crossSite,
@@ -147,7 +148,12 @@ export function memberServices(
   const audit = callAudit(replica, callers, config, dependencies);
   const activity = new MemberActivity({ callers, audit, clock: slow.serverClock });
   const { tapsOf, turnClock } = activity;
-  const grpc = new GrpcServer(grpcOptions, { clock: slow.serverClock, tapsOf, turnClock });
+  const grpc = new GrpcServer(grpcOptions, {
+    clock: slow.serverClock,
+    tapsOf,
+    turnClock,
+    beforeFailure: serviceGuard.beforeFailure,
+  });
   const watch = new WatchService(config.watch, { replica, clock, callers });
   const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges), writeOrder };
   new KvService(replica, kvOptions, callers).register(grpc);

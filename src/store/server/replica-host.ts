@@ -106,9 +106,7 @@ export class ReplicaHost implements RepairingMemberHandler {
     gated.services = memberServices(replica, ended, this.#config, this.#dependencies);
     const { callers, registry } = gated.services;
     gate.onOpened(clock, member.electionTimeoutMs);
-    replica.service.subscribe(() => {
-      gate.sendsAway = replica.service.sendsAway;
-    });
+    replica.service.subscribe(() => gate.onServiceChanged(replica.service.sendsAway));
     if (network) {
       const versions = () => versionsOf(replica);
       const isDowngrading = () => replica.downgrade.enabled;

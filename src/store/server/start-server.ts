@@ -25,7 +25,7 @@ import { recordCompaction } from "../config/embedded-compaction.ts";
 import type { FlagTexts } from "../config/flags/flag-table.ts";
 import { LimitsFile } from "../config/limits-file.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
-import type { ServerConfig } from "../config/server-config.ts";
+import { requestTimeoutOf, type ServerConfig } from "../config/server-config.ts";
 import { ServerTls } from "../config/tls/server-tls.ts";
 import { refuseOlderMember } from "../member/compat/format-one.ts";
 import type { Registry } from "../member/membership/discovery.ts";
@@ -260,7 +260,7 @@ function memberOptions(config: ServerConfig, memory: boolean): MemberOptions {
     ...config.member,
     dataDir: memory ? undefined : config.dataDir,
     maxRequestBytes: config.kv.maxRequestBytes,
-    requestTimeoutMs: 5000 + 2 * config.member.electionTimeoutMs,
+    requestTimeoutMs: requestTimeoutOf(config),
     keptBytes: maxKeptLogBytes,
     cachedLogBytes: memory ? maxKeptLogBytes : mebibyte,
     leaseCheckpointIntervalMs: 5 * 60 * 1000,

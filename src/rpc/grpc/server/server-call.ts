@@ -47,6 +47,7 @@ export interface ServerCore {
   /** Called with handler exceptions other than StatusError. */
   readonly onHandlerError: (error: unknown, method: MethodInfo) => void;
   readonly causeOfFailure: ((message: string) => string | undefined) | undefined;
+  readonly beforeFailure: ((call: ServerCallBase, message: string) => void) | undefined;
   readonly rewordFailure: ((failure: Failure, path: string) => string) | undefined;
   /** If true, calls do not get their own async context. */
   readonly sharesContext: boolean;
@@ -299,6 +300,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
       this.flushHeaders();
       this.stream.sendTrailers(okTrailers);
     } else {
+      if (code !== Status.OK) this.core.beforeFailure?.(this, message);
       const cause = code === Status.OK ? undefined : this.core.causeOfFailure?.(message);
       const metadata = cause === undefined ? [] : [causeTrailer, cause];
       common?.appendTo(metadata);

@@ -12,6 +12,7 @@ import { byteLimitKind, grpcJsAdvice, grpcOptionRules, tlsAdvice } from "../opti
 import type { CallAdmission, ServerInterceptor } from "../server-types.ts";
 import type { MethodInfo } from "../types.ts";
 import type { TapFactory } from "./method-table.ts";
+import type { ServerCore } from "./server-call.ts";
 import type { ConnectionOptions } from "./server-connections.ts";
 import type { SlowCallOptions } from "./slow-calls.ts";
 
@@ -67,6 +68,8 @@ export interface GrpcServerDependencies {
   readonly acceptsAnyCodec?: boolean;
   /** @internal Returns the function that creates the tap of each call of a method. */
   readonly tapsOf?: (method: MethodInfo) => TapFactory;
+  /** @internal Called before the status of a failed call is sent. It may reset the stream instead. */
+  readonly beforeFailure?: ServerCore["beforeFailure"];
   /** @internal The clock of `slowCalls`, if others share it. */
   readonly turnClock?: TurnClock;
   /** The source of randomness for the jitter of `maxConnectionAgeMs`. */

@@ -104,6 +104,7 @@ export class GrpcServer {
       admission: options.admission,
       slow: options.slowCalls && new SlowCalls(options.slowCalls, clock, dependencies.turnClock),
       onHandlerError: (error, method) => invokeCallback(onHandlerError, error, method),
+      beforeFailure: dependencies.beforeFailure,
       causeOfFailure: guarded(options.causeOfFailure, undefined),
       rewordFailure: dependencies.rewordFailure,
       sharesContext: options.sharesContext ?? false,

@@ -47,7 +47,7 @@ export class ClusterService implements Handlers {
   };
 
   readonly memberList: Handlers["memberList"] = async (request, call) => {
-    if (request.linearizable) await this.#replica.readIndexAsync();
+    if (request.linearizable) await this.#replica.readIndexAsync(call);
     this.#callers.requireUser(call);
     return this.#reply();
   };

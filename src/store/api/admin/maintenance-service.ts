@@ -79,16 +79,21 @@ export class MaintenanceService implements Handlers {
     return { header: this.#replica.header(), hash, hashRevision: revision, compactRevision };
   };
 
-  readonly alarm: Handlers["alarm"] = async (request) => {
+  readonly alarm: Handlers["alarm"] = async (request, call) => {
     if (request.action !== AlarmAction.GET) {
       const message = AlarmRequest.encode(request).finish();
-      const response = await this.#replica.proposeAsync(CommandField.alarm, message);
+      const response = await this.#replica.proposeAsync(
+        CommandField.alarm,
+        message,
+        undefined,
+        call,
+      );
       return { ...AlarmResponse.decode(response), header: this.#replica.header() };
     }
     // A member that cannot apply entries would never reach a read index.
     const { fullDisk, diskMonitor, service } = this.#replica;
     if (fullDisk === undefined && diskMonitor.state !== "hung" && !service.sendsAway)
-      await this.#replica.readIndexAsync();
+      await this.#replica.readIndexAsync(call);
     const alarms = reportedAlarms(this.#replica)
       .filter((alarm) => request.alarm === AlarmType.NONE || alarm.type === request.alarm)
       .map((alarm) => ({ memberID: alarm.memberId, alarm: alarm.type as AlarmType }));
@@ -105,7 +110,7 @@ export class MaintenanceService implements Handlers {
    * requests.
    */
   readonly defragment: Handlers["defragment"] = async () => {
-    refuseIfHung(this.#replica);
+    await waitIfHung(this.#replica);
     const before = this.#replica.status();
     this.#log.info("starting defragment", {
       "current-db-size-bytes": before.dbSizeBytes,
@@ -167,7 +172,7 @@ export class MaintenanceService implements Handlers {
   }
 
   async *#snapshot(signal: AbortSignal, format: SnapshotFormat): AsyncGenerator<SnapshotResponse> {
-    refuseIfHung(this.#replica);
+    await waitIfHung(this.#replica);
     const reader = await this.#replica.openSnapshot(signal, format);
     this.#log.info("sending database snapshot to client", { "total-bytes": reader.sizeBytes });
     const { storageVersion } = this.#replica.status();
@@ -178,9 +183,10 @@ export class MaintenanceService implements Handlers {
   }
 }
 
-/** Rejects a call that would block on a hung disk, so that the operator can use another member. */
-function refuseIfHung({ service }: Replica): void {
-  if (service.sendsAway && service.fault === "hung") throw toStatusError(hungDiskError);
+/** Gives a hung disk the request timeout to recover, and then rejects, so that the operator can use another member. */
+async function waitIfHung(replica: Replica): Promise<void> {
+  if (!replica.service.sendsAway || replica.service.fault !== "hung") return;
+  await replica.readIndexAsync().catch(() => Promise.reject(toStatusError(hungDiskError)));
 }
 
 /**
@@ -190,7 +196,8 @@ function refuseIfHung({ service }: Replica): void {
  */
 async function finishCompactions(replica: Replica): Promise<void> {
   if (replica.fullDisk !== undefined) return;
-  if (replica.leaderlessSinceMs === undefined) await replica.readIndexAsync().catch(() => {});
+  if (replica.leaderlessSinceMs === undefined && !replica.service.sendsAway)
+    await replica.readIndexAsync().catch(() => {});
   await replica.whenCompacted().catch(() => {});
 }
 

@@ -74,27 +74,28 @@ export class AuthService implements Handlers {
   readonly authStatus: Handlers["authStatus"] = async (_request, call) => {
     const { replica, callers } = this.#dependencies;
     callers.of(call);
-    await replica.readIndexAsync();
+    await replica.readIndexAsync(call);
     const { enabled, revision: authRevision } = replica.auth;
     return { header: replica.header(), enabled, authRevision };
   };
 
   readonly authenticate: Handlers["authenticate"] = async (request, call) => {
     const { replica, log, relay } = this.#dependencies;
-    const isRelayed = relay?.isNeeded() === true;
-    if (!isRelayed) await replica.readIndexAsync();
-    const propose = (entry: Uint8Array) =>
-      isRelayed ? relay.send(entry) : replica.proposeAsync(CommandField.authenticate, entry);
-    try {
-      return await this.#logIn(request, requesterOf(call), propose);
-    } catch (error) {
-      if (isEtcdError(error, outOfService)) throw error;
-      if (error instanceof StatusError && error.message !== EtcdErrors.authNotEnabled.message) {
-        log.warn("invalid authentication was requested", { user: request.name, error });
-      }
-      // This member's users may be outdated, so only another member can reject the password.
-      throw isRelayed ? toStatusError(outOfService) : error;
-    }
+    const logIn = (propose: (entry: Uint8Array) => Promise<Uint8Array>) =>
+      this.#logIn(request, requesterOf(call), propose).catch((error: unknown) => {
+        const isExcused =
+          isEtcdError(error, outOfService) || isEtcdError(error, EtcdErrors.authNotEnabled);
+        if (error instanceof StatusError && !isExcused)
+          log.warn("invalid authentication was requested", { user: request.name, error });
+        throw error;
+      });
+    // This member's users may be outdated, so the failure of a relayed login is not final.
+    const relayed = relay?.isNeeded() && (await logIn(relay.send).catch(() => undefined));
+    if (relayed) return relayed;
+    await replica.readIndexAsync(call);
+    return logIn((entry) =>
+      replica.proposeAsync(CommandField.authenticate, entry, undefined, call),
+    );
   };
 
   readonly authEnable = this.#proposer("authEnable", methods.authEnable);
@@ -144,7 +145,7 @@ export class AuthService implements Handlers {
   ): Promise<Response> {
     const message = requestType.encode(request).finish();
     const { replica, callers } = this.#dependencies;
-    const reply = await replica.proposeAsync(CommandField[field], message, callers.of(call));
+    const reply = await replica.proposeAsync(CommandField[field], message, callers.of(call), call);
     return responseType.decode(reply);
   }
 

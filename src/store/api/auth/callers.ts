@@ -244,6 +244,7 @@ export class Callers implements CallerSource {
     return this.#dependencies.tokens.whenDecided(token, {
       sender,
       blocksOthers,
+      call,
       isWanted: () => !call.cancelled,
     });
   }

@@ -10,6 +10,7 @@ import { randomInt } from "node:crypto";
 import { repeat } from "../../../base/async/repeat.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { EtcdErrors, outOfService, toStatusError } from "../../../wire/errors.ts";
+import type { RefusableCall } from "../../../wire/repeated-calls.ts";
 import type { AuthChange, AuthStore } from "../../auth/auth-store.ts";
 import { type SimpleToken, SimpleTokens } from "./simple-tokens.ts";
 import type { TokenProvider, TokenRequester } from "./token-provider.ts";
@@ -33,13 +34,14 @@ export interface SimpleTokenDependencies {
   readonly auth: AuthStore;
   readonly clock: Clock;
   readonly appliedIndex: () => number;
-  readonly sendsAway?: () => boolean;
+  readonly refuses?: (call: RefusableCall) => boolean;
   /** Calls back once the member has applied all entries that are committed now, or never if that fails. */
   readonly whenCaughtUp?: (onCaughtUp: () => void) => void;
 }
 
 interface Waiter {
   readonly token: string;
+  readonly call: RefusableCall;
   readonly index: number;
   readonly untilMs: number;
   readonly isWanted: () => boolean;
@@ -75,7 +77,10 @@ export class SimpleTokenProvider implements TokenProvider {
     );
   }
 
-  whenDecided(token: string, { isWanted, blocksOthers }: Partial<TokenRequester>): Promise<void> {
+  whenDecided(
+    token: string,
+    { isWanted, blocksOthers, call = {} }: Partial<TokenRequester>,
+  ): Promise<void> {
     if (this.#waiters.size >= maxWaiters) {
       return Promise.reject(toStatusError(EtcdErrors.tooManyRequests));
     }
@@ -86,6 +91,7 @@ export class SimpleTokenProvider implements TokenProvider {
       const index = indexOf(token);
       const waiter = {
         token,
+        call,
         index,
         untilMs,
         isWanted: isWanted ?? (() => true),
@@ -144,7 +150,8 @@ export class SimpleTokenProvider implements TokenProvider {
     for (const waiter of this.#waiters) {
       if (waiter.index < applied || nowMs >= waiter.untilMs || !waiter.isWanted())
         this.#end(waiter);
-      else if (this.#dependencies.sendsAway?.()) this.#end(waiter, toStatusError(outOfService));
+      else if (this.#dependencies.refuses?.(waiter.call))
+        this.#end(waiter, toStatusError(outOfService));
     }
   }
 

@@ -2,6 +2,7 @@
 // and waiting for them.
 
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import type { RefusableCall } from "../../../wire/repeated-calls.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Requester } from "./password-workers.ts";
@@ -35,6 +36,7 @@ export interface TokenProvider {
 export interface TokenRequester extends Requester {
   /** Whether other calls wait behind this one. */
   readonly blocksOthers?: boolean;
+  readonly call?: RefusableCall;
 }
 
 /**

@@ -25,6 +25,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "../../../wire/generated/rpc.ts";
+import { isRepeated, repeatingHeaders } from "../../../wire/repeated-calls.ts";
 import { activityOf } from "../activity/call-activity.ts";
 import { LocalCall, LocalSession } from "../gateway/local-call.ts";
 
@@ -71,6 +72,7 @@ export class CallerClient implements QueueStore {
     for (const [name, value] of call.metadata) {
       if (inheritedMetadata.has(name) && typeof value === "string") metadata.push(name, value);
     }
+    if (isRepeated(call)) metadata.push(...repeatingHeaders);
     this.#metadata = metadata;
     this.#signal = signal;
   }

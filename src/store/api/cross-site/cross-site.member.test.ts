@@ -19,7 +19,6 @@ import { workerSpecSchema } from "../../../scheduler/shared/model/worker-spec.ts
 import { PutRequest } from "../../../wire/generated/rpc.ts";
 import { routes } from "../gateway/routes.ts";
 import { rpcMethods } from "../rpc-methods.ts";
-import { crossSiteRules } from "./cross-site-rules.ts";
 
 type Headers = Record<string, string>;
 
@@ -84,7 +83,7 @@ async function requestsUnder(name: string): Promise<Record<string, object>> {
   };
 }
 
-const ruleOf = (method: string) => crossSiteRules[method as keyof typeof crossSiteRules];
+const ruleOf = (method: string) => rpcMethods.get(method)?.crossSite;
 const routesWhere = (matches: (rule: unknown, name: string) => boolean) =>
   [...routes]
     .map(([path, { method }]) => [path, method.split("/")[2] as string, ruleOf(method)] as const)
@@ -97,7 +96,7 @@ test("leaves open only the methods that cannot change a key or the cluster", () 
   expect(open).toEqual([...rpcMethods.keys()].filter((method) => harmless.test(method)));
 });
 
-test.each(routesWhere((rule, name) => typeof rule === "function" && name !== "Alarm"))(
+test.each(routesWhere((rule, name) => rule === "inspect" && name !== "Alarm"))(
   "%s changes other keys for a page, but not the scheduler's",
   async (path, name) => {
     const request = (await requestsUnder(`scheduler/workers/${path}`))[name] as object;

@@ -6,6 +6,7 @@ import { Status, type StatusCode } from "../../../base/status.ts";
 import type { LocalCallListener } from "../../../rpc/grpc/local-connection.ts";
 import { frameHeaderBytes, writeFrameHeader } from "../../../rpc/grpc/message-reader.ts";
 import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
+import { outOfService } from "../../../wire/errors.ts";
 import { FairTaskQueue } from "../limits/fair-task-queue.ts";
 import { httpStatusOf, jsonHeaders, sendStatus, statusJson } from "./gateway-status.ts";
 import { chunkBytes, JsonStream } from "./json-stream.ts";
@@ -93,7 +94,11 @@ export class JsonReply implements LocalCallListener {
 
   onEnd(code: StatusCode, message: string, cause?: string): void {
     const [reply, common, isOk] = [this.reply, this.#common, code === Status.OK];
-    if (this.#route.streamsOut) {
+    // Clients such as Patroni move to another member after a lost connection, but not after an error.
+    if (message === outOfService.message && reply.hangUp) {
+      this.abandon();
+      reply.hangUp();
+    } else if (this.#route.streamsOut) {
       const line = isOk ? "" : `{"error":${statusJson(code, message)}}\n`;
       if (this.#stream !== undefined) void this.#endWith(line);
       else reply.send(httpStatusOf(code), isOk ? common : { ...common, ...jsonHeaders }, line);

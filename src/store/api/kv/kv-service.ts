@@ -316,7 +316,12 @@ export class KvService {
     const now = () => serveUnlessCancelled(call, read);
     const onReadable = () => (long.isBusy ? long.turns.add(now) : now());
     if (isSerializable) onReadable();
-    else this.#replica.readIndex({ onReadable, fail: (code, text) => call.fail(code, text) });
+    else
+      this.#replica.readIndex({
+        headers: call.headers,
+        onReadable,
+        fail: (code, text) => call.fail(code, text),
+      });
   }
 }
 
@@ -337,7 +342,9 @@ type ServeRead<Call> = (call: Call, message: Buffer, start: number, end: number)
  * encoded request, which is parsed again later. This avoids a promise, a closure and a decoded
  * request for each read.
  */
-class PendingRead<Call extends Pick<RawUnaryCall, "cancelled" | "fail">> implements Reader {
+class PendingRead<Call extends Pick<RawUnaryCall, "cancelled" | "fail" | "headers">>
+  implements Reader
+{
   readonly #serve: ServeRead<Call>;
   readonly #call: Call;
   readonly #message: Buffer;
@@ -350,6 +357,10 @@ class PendingRead<Call extends Pick<RawUnaryCall, "cancelled" | "fail">> impleme
     this.#message = message;
     this.#start = start;
     this.#end = end;
+  }
+
+  get headers(): Reader["headers"] {
+    return this.#call.headers;
   }
 
   onReadable(): void {

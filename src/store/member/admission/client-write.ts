@@ -58,6 +58,10 @@ export class ClientWrite<Flow> implements Proposer, Estimate {
     this.principal = principal;
   }
 
+  get headers(): Proposer["headers"] {
+    return this.#call.headers;
+  }
+
   get cancelled(): boolean {
     return this.isWithdrawn || this.#call.cancelled === true;
   }

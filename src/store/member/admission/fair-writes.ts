@@ -150,12 +150,9 @@ export class FairWrites {
     }
   }
 
-  /** Fails the waiting writes, none of which will ever be applied. */
-  failWaiting(error: EtcdError): void {
-    this.#fail(
-      this.#queues.remove(() => true),
-      () => error,
-    );
+  /** Fails the chosen waiting writes, none of which will ever be applied. */
+  failWaiting(isChosen: (call: ClientCall) => boolean, error: EtcdError): void {
+    this.#fail(this.#queues.remove(isChosen), () => error);
   }
 
   /**

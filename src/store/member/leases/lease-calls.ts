@@ -14,7 +14,6 @@ import type { LeaseMessage, RenewalBatch } from "../../../wire/lease-messages.ts
 import { maxShortTtl } from "../../lease/lease-deadline.ts";
 import type { LeaseTimes } from "../../lease/lessor.ts";
 import type { PeerCalls } from "../cluster/peer-calls.ts";
-import { hungDiskError } from "../disk/disk-health.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import type { Membership } from "../membership/membership.ts";
 import { BatchResult, LeaseLeader, type LeaseLeaderDependencies } from "./lease-leader.ts";
@@ -161,7 +160,6 @@ const retryableErrors = [
   EtcdErrors.notLeader,
   EtcdErrors.noSpace,
   EtcdErrors.tooManyRequests,
-  hungDiskError,
   outOfService,
 ];
 

@@ -44,10 +44,10 @@ it("fails as unsent only the proposals that are queued or known to be lost", () 
     add({ reply() {}, fail: () => failed.push(name) });
   proposals.dequeue(1);
   proposals.markSent(1);
-  proposals.failUnsent(EtcdErrors.noLeader);
+  proposals.failUnsent(() => true, EtcdErrors.noLeader);
   expect(failed).toEqual(["queued"]);
   proposals.requeueSent();
-  proposals.failUnsent(EtcdErrors.noLeader);
+  proposals.failUnsent(() => true, EtcdErrors.noLeader);
   expect(failed).toEqual(["queued", "sent"]);
   expect(proposals).toMatchObject({ pending: 1, waiting: 0, sent: 0 });
 });

@@ -12,6 +12,7 @@ import { type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { type ConfChangeFields, encodeConfChange } from "../../../wire/conf-change.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import type { RefusableCall } from "../../../wire/repeated-calls.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import { EntryType, type Proposal } from "../../raft/types.ts";
 import { encodeCommand } from "../apply/command.ts";
@@ -20,7 +21,7 @@ import { countersBetween, type RequestIds } from "../apply/request-id.ts";
 /**
  * Receives the result of a proposal. The server's call objects implement this interface directly.
  */
-export interface Proposer {
+export interface Proposer extends RefusableCall {
   /** True once the client no longer waits for the result. */
   readonly cancelled?: boolean;
   /** True if the client has cancelled the call itself, and so may have moved on to later writes. */
@@ -198,11 +199,18 @@ export class Proposals {
   }
 
   /**
-   * Fails the pending proposals of which no copy can ever be applied, because they have not left
+   * Fails the chosen proposals of which no copy can ever be applied, because they have not left
    * this member or are known to be lost. Their clients can safely retry elsewhere.
    */
-  failUnsent(error: EtcdError): void {
-    if (this.#queue.length > 0) this.#failed.value += this.#failQueued(isAwaited, error);
+  failUnsent(isChosen: (proposer: Proposer) => boolean, error: EtcdError): void {
+    const matches = ({ proposer }: OwnProposal) => proposer !== undefined && isChosen(proposer);
+    if (this.#queue.length > 0) this.#failed.value += this.#failQueued(matches, error);
+  }
+
+  /** Returns true if a proposer has been waiting since `startedMs` or longer. */
+  hasPendingSince(startedMs: number): boolean {
+    const oldest = this.#awaited.find(isAwaited);
+    return oldest !== undefined && oldest.startedMs <= startedMs;
   }
 
   /**
@@ -376,9 +384,13 @@ export class Proposals {
  * Adapts the Proposer callbacks to a promise, for calls that are not on the hot path. Resolves to a
  * copy of the reply, or rejects with a StatusError.
  */
-export function awaitProposal(propose: (proposer: Proposer) => void): Promise<Uint8Array> {
+export function awaitProposal(
+  propose: (proposer: Proposer) => void,
+  call?: RefusableCall,
+): Promise<Uint8Array> {
   return new Promise((resolve, reject) =>
     propose({
+      headers: call?.headers,
       reply: (source, start, end) => resolve(Buffer.from(source.subarray(start, end))),
       fail: (code, message) => reject(new StatusError(code, message)),
     }),

@@ -26,10 +26,11 @@
 import type { Counter } from "../../../base/metrics/instruments.ts";
 import type { StatusCode } from "../../../base/status.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
+import type { RefusableCall } from "../../../wire/repeated-calls.ts";
 import type { RequestIds } from "../apply/request-id.ts";
 
 /** A caller that waits for a linearizable read. Exactly one of its methods is called, once. */
-export interface Reader {
+export interface Reader extends RefusableCall {
   /** Called when the linearizable read can be served from the store. */
   onReadable(): void;
   fail(code: StatusCode, message: string): void;
@@ -163,6 +164,12 @@ export class ReadRounds {
     if (this.oldestMs <= startedMs) this.#fail((one) => one.startedMs <= startedMs, errorFor);
   }
 
+  /** Does the same, but lets the reads that the leader has confirmed wait for their index. */
+  failUnconfirmed(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
+    if (this.oldestMs <= startedMs)
+      this.#fail((one) => one.startedMs <= startedMs, errorFor, [this.#inFlight]);
+  }
+
   /** Fails the chosen reads. The others keep waiting in their rounds. */
   failWhere(isChosen: (reader: Reader) => boolean, error: EtcdError): void {
     this.#fail(
@@ -171,14 +178,18 @@ export class ReadRounds {
     );
   }
 
-  #fail(isChosen: (waiter: Waiter) => boolean, errorFor: (startedMs: number) => EtcdError): void {
+  #fail(
+    isChosen: (waiter: Waiter) => boolean,
+    errorFor: (startedMs: number) => EtcdError,
+    lists: Round[][] = [this.#confirmed, this.#inFlight],
+  ): void {
     const failed: Waiter[] = [];
     const keep = (waiters: readonly Waiter[]): Waiter[] => {
       const kept: Waiter[] = [];
       for (const waiter of waiters) (isChosen(waiter) ? failed : kept).push(waiter);
       return kept;
     };
-    for (const rounds of [this.#confirmed, this.#inFlight]) {
+    for (const rounds of lists) {
       for (const round of rounds) round.waiters = keep(round.waiters);
       dropUnneeded(rounds);
     }

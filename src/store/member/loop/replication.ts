@@ -3,6 +3,7 @@
 // Requests and replies are passed as bytes, and replies go directly to the call object, so a request
 // allocates no promise and no closure.
 
+import type { RefusableCall } from "../../../wire/repeated-calls.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { CommandField } from "../apply/command-field.ts";
 import type { Proposer } from "./proposals.ts";
@@ -45,8 +46,13 @@ export interface Replication {
    * Promise form of `propose`, for calls that are not on the hot path. Resolves to the encoded
    * response, or rejects with a StatusError.
    */
-  proposeAsync(field: CommandField, message: Uint8Array, principal?: AuthInfo): Promise<Uint8Array>;
-  readIndexAsync(): Promise<void>;
+  proposeAsync(
+    field: CommandField,
+    message: Uint8Array,
+    principal?: AuthInfo,
+    call?: RefusableCall,
+  ): Promise<Uint8Array>;
+  readIndexAsync(call?: RefusableCall): Promise<void>;
 
   /** Returns true if a linearizable read can be served immediately, without a ReadIndex round. */
   canReadNow(): boolean;

@@ -7,6 +7,7 @@ import { StatusError } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors, outOfService, toStatusError } from "../../../wire/errors.ts";
 import type { Member, ResponseHeader } from "../../../wire/generated/rpc.ts";
+import type { RefusableCall } from "../../../wire/repeated-calls.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Lessor } from "../../lease/lessor.ts";
@@ -240,7 +241,7 @@ export class MemberReplica implements Replica {
     if (this.#housekeeping.reclaimer?.holds(field, proposer, message, start, end, principal))
       return;
     const refusal =
-      (proposer ? this.#outage() : this.#outageOfInternal(field)) ??
+      (proposer ? this.#outage(proposer) : this.#outageOfInternal(field)) ??
       this.#refusal() ??
       this.#admission.refusal(field, message, start, end);
     if (refusal) return proposer && this.#control.refuse(proposer, refusal);
@@ -252,9 +253,11 @@ export class MemberReplica implements Replica {
     field: CommandField,
     message: Uint8Array,
     principal?: AuthInfo,
+    call?: RefusableCall,
   ): Promise<Uint8Array> {
-    return awaitProposal((proposer) =>
-      this.propose(field, proposer, message, 0, message.length, principal),
+    return awaitProposal(
+      (proposer) => this.propose(field, proposer, message, 0, message.length, principal),
+      call,
     );
   }
 
@@ -275,7 +278,7 @@ export class MemberReplica implements Replica {
       reader.onReadable();
       return;
     }
-    const refusal = this.#outage() ?? this.#dependencies.containment.stall?.error;
+    const refusal = this.#outage(reader) ?? this.#dependencies.containment.stall?.error;
     if (refusal || !this.#reads.add(reader, this.#clock.now())) {
       this.#control.refuse(reader, refusal ?? EtcdErrors.tooManyRequests);
       return;
@@ -283,10 +286,14 @@ export class MemberReplica implements Replica {
     this.#loop.queueRun();
   }
 
-  readIndexAsync(): Promise<void> {
+  readIndexAsync(call?: RefusableCall): Promise<void> {
     if (this.canReadNow()) return Promise.resolve();
     return new Promise((resolve, reject) => {
-      this.readIndex({ onReadable: resolve, fail: (...why) => reject(new StatusError(...why)) });
+      this.readIndex({
+        headers: call?.headers,
+        onReadable: resolve,
+        fail: (...why) => reject(new StatusError(...why)),
+      });
     });
   }
 
@@ -396,8 +403,9 @@ export class MemberReplica implements Replica {
     this.#loop.queueRun();
   }
 
-  #outage(): EtcdError | undefined {
-    return this.isStopped ? EtcdErrors.stopped : this.#control.refusal();
+  #outage(call: RefusableCall): EtcdError | undefined {
+    if (this.isStopped) return EtcdErrors.stopped;
+    return this.service.refuses(call) ? outOfService : undefined;
   }
 
   /**
@@ -406,8 +414,7 @@ export class MemberReplica implements Replica {
    */
   #outageOfInternal(field: CommandField): EtcdError | undefined {
     if (this.#closing && !this.#failure && field === CommandField.txn) return undefined;
-    const outage = this.#outage();
-    return outage === outOfService ? undefined : outage;
+    return this.isStopped ? EtcdErrors.stopped : undefined;
   }
 
   #refusal(): EtcdError | undefined {
@@ -417,7 +424,7 @@ export class MemberReplica implements Replica {
 
   async #proposeConfChange(change: ConfChangeRequest): Promise<void> {
     if (this.isStopped) throw toStatusError(EtcdErrors.stopped);
-    if (this.service.sendsAway) throw toStatusError(outOfService);
+    if (this.service.refused === "all") throw toStatusError(outOfService);
     // A new member could not get a snapshot, and the cluster would lose its quorum.
     this.#dependencies.containment.checkConfChange(change);
     this.#loop.queueRun();
@@ -467,7 +474,7 @@ export class MemberReplica implements Replica {
     this.service.review();
     if (!this.#loop.isSingleMember || !isFull) return false;
     this.#proposals.failOlderThan(Number.POSITIVE_INFINITY, () => EtcdErrors.noSpace);
-    this.#pipeline.writes.failWaiting(EtcdErrors.noSpace);
+    this.#pipeline.writes.failWaiting(() => true, EtcdErrors.noSpace);
     return true;
   }
 
@@ -512,6 +519,9 @@ export class MemberReplica implements Replica {
     this.#proposals.failOlderThan(startedMs, errorFor);
     this.#pipeline.applier.lateReplies.failOlderThan(startedMs, errorFor);
     this.#pipeline.writes.failOlderThan(startedMs, errorFor);
-    this.#reads.failOlderThan(startedMs, errorFor);
+    // As in etcd, a confirmed read has no time limit. Its retry would only get a later index.
+    if (!this.isStopped && this.#control.isCatchingUp)
+      this.#reads.failUnconfirmed(startedMs, errorFor);
+    else this.#reads.failOlderThan(startedMs, errorFor);
   }
 }

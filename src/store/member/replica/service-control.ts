@@ -1,13 +1,15 @@
 // Connects a replica to its service state (service/service-state.ts). It supplies the symptoms, and
 // acts on the verdict: it settles the requests in flight.
 //
-// A request that no other member has seen is refused, so that its client repeats it elsewhere. A write
-// that is already in the cluster's log must not be repeated. If this member has received its entry,
-// it applies the entry from memory once a quorum has it on disk, and answers as usual. The fate of
-// any other write is unknown, and it times out early.
+// A request that no other member has seen is refused if its client repeats it elsewhere. A write that is
+// already in the cluster's log must not be repeated, so it waits for its outcome or the request timeout.
+// If this member has received its entry, it applies the entry from memory once a quorum has it on disk,
+// and answers as usual. Later writes wait for the disk, because the database cannot be flushed while it
+// is ahead of the WAL.
 
-import { type EtcdError, EtcdErrors, outOfService } from "../../../wire/errors.ts";
-import { type DiskHealth, hungDiskError } from "../disk/disk-health.ts";
+import { type EtcdError, outOfService } from "../../../wire/errors.ts";
+import { countedAttempts, repetitionOf } from "../../../wire/repeated-calls.ts";
+import type { DiskHealth } from "../disk/disk-health.ts";
 import type { Proposer } from "../loop/proposals.ts";
 import { ServiceState, type Symptoms } from "../service/service-state.ts";
 import type { Pipeline } from "./pipeline.ts";
@@ -22,19 +24,12 @@ export interface ServiceControlHost {
   readonly disk: DiskHealth;
 }
 
-/** The age at which a write in doubt times out, in election timeouts of at least one second. */
-const timeoutsInDoubt = 2.2;
-/**
- * If the whole network fails, every member is cut off. This delay makes the 100 attempts of etcd's
- * client outlast the time for which its call would otherwise have waited.
- */
-const cutOffRefusalMs = 75;
-
 export class ServiceControl {
   readonly state: ServiceState;
   readonly #options: ReplicaOptions;
   readonly #dependencies: ReplicaDependencies;
   readonly #host: ServiceControlHost;
+  #sendsAwaySinceMs: number | undefined;
 
   constructor(
     options: ReplicaOptions,
@@ -57,19 +52,21 @@ export class ServiceControl {
     this.#settleRequests();
   }
 
-  /** Returns the error for a request that could only time out, so that its client tries another member. */
-  refusal(): EtcdError | undefined {
-    if (this.state.sendsAway) return outOfService;
-    if (!this.#isStuck()) return undefined;
-    this.state.review();
-    return this.state.sendsAway ? outOfService : hungDiskError;
+  /** True if this member is on its way to the leader's commit index, however slowly. */
+  get isCatchingUp(): boolean {
+    const isHeldUp = this.#isStuck() || this.#host.pipeline.loop.isLogFull;
+    return !isHeldUp && this.#dependencies.raw.leader !== 0n;
   }
 
-  /** Fails a request that has just arrived. */
-  refuse(call: Pick<Proposer, "fail">, error: EtcdError): void {
+  /**
+   * Fails a request that has just arrived. etcd's client may know no other member, so its attempts must
+   * outlast the time for which its call would have waited on etcd.
+   */
+  refuse(call: Omit<Proposer, "reply">, error: EtcdError): void {
     const fail = () => call.fail(error.code, error.message);
-    if (error !== outOfService || this.state.fault !== "cutOff") fail();
-    else this.#dependencies.clock.setTimer(cutOffRefusalMs, fail);
+    const couldWait = error === outOfService && this.state.refused === "repeated";
+    if (!couldWait || repetitionOf(call) !== "counted") fail();
+    else this.#dependencies.clock.setTimer(this.#options.requestTimeoutMs / countedAttempts, fail);
   }
 
   #isStuck(): boolean {
@@ -107,19 +104,16 @@ export class ServiceControl {
   }
 
   #settleRequests(): void {
-    const { raw, clock, store, diskMonitor } = this.#dependencies;
-    const { writes, proposals, reads, applier } = this.#host.pipeline;
-    const { sendsAway } = this.state;
+    const { raw, clock } = this.#dependencies;
+    const { writes, proposals, reads } = this.#host.pipeline;
+    const { sendsAway, refuses } = this.state;
     if (sendsAway) {
-      writes.failWaiting(outOfService);
-      proposals.failUnsent(outOfService);
-      reads.failOlderThan(Number.POSITIVE_INFINITY, () => outOfService);
+      writes.failWaiting(refuses, outOfService);
+      proposals.failUnsent(refuses, outOfService);
+      reads.failWhere(refuses, outOfService);
     }
-    // An applier that is merely busy will answer, and its caller is better off with a late result.
-    if (sendsAway && (applier.isIdle || store.isBacklogged || this.state.fault === "hung")) {
-      const startedMs = clock.now() - timeoutsInDoubt * diskMonitor.slowMs;
-      proposals.failOlderThan(startedMs, () => EtcdErrors.timeout);
-    }
-    raw.applyUnwritten(sendsAway && proposals.pending > 0);
+    const sinceMs = sendsAway ? (this.#sendsAwaySinceMs ?? clock.now()) : undefined;
+    this.#sendsAwaySinceMs = sinceMs;
+    raw.applyUnwritten(sinceMs !== undefined && proposals.hasPendingSince(sinceMs));
   }
 }

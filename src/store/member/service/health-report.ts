@@ -11,7 +11,7 @@ export interface HealthReport {
   readonly isInTouch: boolean;
   /** True if the member is out of service, and its fault persists. */
   readonly isOutOfService: boolean;
-  /** True if the member is out of service and cannot apply entries. */
+  /** True if the member is out of service and cannot answer in time. */
   readonly sendsAway: boolean;
   readonly appliedIndex: number;
   /** The bytes that writes may take before they reach the headroom of the member's disk. */
@@ -25,6 +25,8 @@ export interface Exchange {
   readonly purpose: "notify" | "ask" | "answer";
   /** The time of the question on its sender's clock. An answer repeats it. */
   readonly askedMs: number;
+  /** True if the sender leads, and has stopped getting the recipient's responses. */
+  readonly missesRecipient: boolean;
 }
 
 const Flag = {
@@ -34,17 +36,19 @@ const Flag = {
   ask: 4n,
   answer: 8n,
   outOfService: 16n,
+  missesRecipient: 32n,
 } as const;
 
 export function encodeReport(
   report: HealthReport,
-  { purpose, askedMs }: Exchange,
+  { purpose, askedMs, missesRecipient }: Exchange,
   route: Pick<Message, "to" | "from">,
 ): Message {
   const message = makeMessage(MessageType.healthReport, route.to, route.from);
   message.reject = !report.isWell;
   message.vote =
     Flag[purpose] |
+    (missesRecipient ? Flag.missesRecipient : 0n) |
     (report.isInTouch ? Flag.inTouch : 0n) |
     (report.isOutOfService ? Flag.outOfService : 0n) |
     (report.sendsAway ? Flag.sendsAway : 0n);
@@ -67,6 +71,7 @@ export function decodeReport(message: Message): HealthReport & Exchange {
     stallMs: message.logTerm,
     purpose: has("ask") ? "ask" : has("answer") ? "answer" : "notify",
     askedMs: message.rejectHint,
+    missesRecipient: has("missesRecipient"),
   };
 }
 

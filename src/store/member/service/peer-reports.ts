@@ -4,6 +4,9 @@
 // changes, and every five seconds otherwise. An idle cluster therefore hardly wakes up for reports. A
 // member that suspects a fault asks for answers, so that it can tell an idle peer from a lost one.
 //
+// A follower that gets heartbeats but no answer cannot tell a slow link from one that works in only one
+// direction. The leader can, because responses keep arriving on a slow link, and so it reports the gap.
+//
 // etcd and earlier releases send no reports. Only the transport's view of them is known.
 
 import type { Transport } from "../../peer/types.ts";
@@ -22,7 +25,7 @@ export interface PeerReportsDependencies {
 export interface PeerRecord {
   readonly id: bigint;
   /** The last report, or undefined if the peer sends none. */
-  report: HealthReport | undefined;
+  report: (HealthReport & Exchange) | undefined;
   /** The bytes that this member has charged against the spare bytes of that report. */
   chargedBytes: number;
   /** True if the peer refuses connections, so that its process cannot be serving. */
@@ -40,18 +43,20 @@ const repeatMs = 5000;
 const unasked = { askedMs: undefined, roundTripMs: 0 } as const;
 
 export class PeerReports {
-  /** If true, only an answer counts as a response, because no other message shows its own delay. */
-  needsAnswers = false;
   /** The other voters. */
   voters: readonly PeerRecord[] = [];
   readonly #dependencies: PeerReportsDependencies;
+  readonly #missedMs: number;
   #peers = new Map<bigint, PeerRecord>();
   #confState: RawNode["confState"] | undefined;
   #leaderContactMs = 0;
   #sent: HealthReport | undefined;
+  #sentMissed = 0;
   #sentMs = Number.NEGATIVE_INFINITY;
 
-  constructor(dependencies: PeerReportsDependencies) {
+  /** A leader misses a follower that has not responded for `missedMs`. */
+  constructor(options: { readonly missedMs: number }, dependencies: PeerReportsDependencies) {
+    this.#missedMs = options.missedMs;
     this.#dependencies = dependencies;
   }
 
@@ -64,9 +69,10 @@ export class PeerReports {
     return this.#dependencies.now() - this.#leaderContactMs;
   }
 
-  /** True if the leader reports that it cannot reach a quorum, although its heartbeats may arrive. */
-  get isLeaderIsolated(): boolean {
-    return this.#peers.get(this.#dependencies.raw.leader)?.report?.isInTouch === false;
+  /** True if the leader reports that it does not hear a quorum or this member, although its heartbeats may arrive. */
+  get isLeaderOutOfTouch(): boolean {
+    const report = this.#peers.get(this.#dependencies.raw.leader)?.report;
+    return report !== undefined && (!report.isInTouch || report.missesRecipient);
   }
 
   /** The highest index that a quorum without this member has reported as applied. */
@@ -96,7 +102,7 @@ export class PeerReports {
     if (peer === undefined) return report !== undefined;
     peer.isGone = false;
     // Only a response proves that the link works in both directions.
-    if ((isResponse(type) && !this.needsAnswers) || report?.purpose === "answer") {
+    if (isResponse(type) || report?.purpose === "answer") {
       peer.askedMs = undefined;
       peer.respondedMs = now();
     }
@@ -131,8 +137,11 @@ export class PeerReports {
     const hasChanged =
       report.appliedIndex !== sent?.appliedIndex || report.stallMs !== sent.stallMs;
     const pauseMs = wantsAnswers ? askMs : hasChanged ? notifyMs : repeatMs;
-    if (report.isWell === sent?.isWell && nowMs - this.#sentMs < pauseMs) return;
+    const missed = [...this.#peers.values()].filter((peer) => this.#isMissed(peer)).length;
+    const isNews = report.isWell !== sent?.isWell || missed !== this.#sentMissed;
+    if (!isNews && nowMs - this.#sentMs < pauseMs) return;
     this.#sent = report;
+    this.#sentMissed = missed;
     this.#sentMs = nowMs;
     this.#noteQuestion(wantsAnswers ? nowMs : undefined);
     this.#send([...this.#peers.values()], report, {
@@ -153,10 +162,25 @@ export class PeerReports {
     }
   }
 
-  #send(peers: readonly PeerRecord[], report: HealthReport, exchange: Exchange): void {
+  #send(
+    peers: readonly PeerRecord[],
+    report: HealthReport,
+    exchange: Omit<Exchange, "missesRecipient">,
+  ): void {
     const { raw, transport } = this.#dependencies;
     const able = peers.filter(({ id }) => transport.reportsHealth?.(id));
-    transport.send(able.map(({ id }) => encodeReport(report, exchange, { to: id, from: raw.id })));
+    const encode = (peer: PeerRecord) =>
+      encodeReport(
+        report,
+        { ...exchange, missesRecipient: this.#isMissed(peer) },
+        { to: peer.id, from: raw.id },
+      );
+    transport.send(able.map(encode));
+  }
+
+  #isMissed({ respondedMs }: PeerRecord): boolean {
+    const { raw, now } = this.#dependencies;
+    return raw.role === "leader" && now() - respondedMs >= this.#missedMs;
   }
 
   #syncPeers(): void {

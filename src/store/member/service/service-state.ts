@@ -1,23 +1,26 @@
-// Decides whether a member is out of service.
+// Decides whether a member is out of service, and which calls it refuses.
 //
-// The rule: a member is out of service while it has a fault and a quorum of other voters has none.
-// It then fails readiness, and sends its clients away for as long as the fault keeps it from
-// applying new entries.
+// A member is out of service while it has a fault and a quorum of other voters has none. It then fails
+// readiness. It sends clients away only while it cannot answer them in time:
 //
-// | Fault       | Condition                                              | Stops it from applying      |
+// | Fault       | Condition                                              | Sends clients away          |
 // |-------------|--------------------------------------------------------|-----------------------------|
 // | `repair`    | The database is damaged                                | Once an entry needs a block |
 // | `full`      | The disk has reached its headroom, or refused a write  | Once the WAL is refused     |
-// | `cutOff`    | No leader or no quorum responds in time                | Always                      |
+// | `cutOff`    | No leader or no quorum responds                        | Always                      |
 // | `hung`      | A stalled disk operation holds the member back         | Always                      |
-// | `behind`    | It lacks an entry that a quorum has written or applied | Always                      |
+// | `behind`    | It lacks an entry that a quorum has written or applied | From the request timeout on |
 // | `unflushed` | Failed or hung flushes leave no memory for writes      | Never, until it is behind   |
 //
+// etcd exits with the first two faults, so they send every client away. With the others, its clients
+// wait. Only the calls that are known to be repeated are refused then (wire/repeated-calls.ts). That
+// makes a wrong verdict cheap, which matters because the start of a long delay looks like a failure. A
+// member serves again as soon as its slow link or disk has responded.
+//
 // Every fault is judged against the peers, so a single member, a cluster without a quorum and a
-// cluster whose disks are all slow or full stay in service. If all links are slow, a member returns
-// once its peers have reported the same fault. There is one exception, because it cannot be known: a
-// member cannot tell whether silent peers are serving behind a partition, or are frozen or switched
-// off. It assumes that they serve, unless they refuse connections.
+// cluster whose disks are all slow or full stay in service. There is one exception, because it cannot
+// be known: a member cannot tell whether silent peers are serving behind a partition, or are frozen or
+// switched off. It assumes that they serve, unless they refuse connections.
 //
 // The state does not flap. It ends when the member has had no fault for `recoveryMs`, or at once when it
 // learns that the others can no longer serve. A member that has caught up accepts calls during that
@@ -30,6 +33,7 @@
 import type { Logger } from "../../../base/log/logger.ts";
 import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
 import { outOfServicePrefix } from "../../../wire/errors.ts";
+import { isRepeated, type RefusableCall } from "../../../wire/repeated-calls.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { HealthReport } from "./health-report.ts";
 import { LagMeter } from "./lag-meter.ts";
@@ -65,6 +69,14 @@ export interface Symptoms {
   readonly isUnflushed: boolean;
 }
 
+export interface ServiceStateOptions {
+  readonly heartbeatMs: number;
+  readonly requestTimeoutMs: number;
+}
+
+/** The calls that a member refuses if they need the cluster. */
+type Refused = "none" | "repeated" | "all";
+
 export interface ServiceStateDependencies extends Pick<PeerReportsDependencies, "transport"> {
   readonly raw: RawNode;
   readonly logger: Logger;
@@ -75,7 +87,7 @@ export interface ServiceStateDependencies extends Pick<PeerReportsDependencies, 
 /** The view of the state that the API has. */
 export type ServiceStatus = Pick<
   ServiceState,
-  "fault" | "problem" | "sendsAway" | "subscribe" | "isPeerUnable" | "isVoterOut"
+  "fault" | "problem" | "sendsAway" | "refuses" | "subscribe" | "isPeerUnable" | "isVoterOut"
 >;
 
 /** These times are in election timeouts, of at least one second each. */
@@ -92,11 +104,11 @@ const recoveryMs = 5000;
 export class ServiceState {
   /** The reason why the member is out of service, or undefined while it is in service. */
   fault: Fault | undefined;
-  /** True while the member refuses the calls that need the cluster. */
-  sendsAway = false;
+  refused: Refused = "none";
   readonly peers: PeerReports;
   readonly #tickMs: number;
   readonly #timeoutMs: number;
+  readonly #requestTimeoutMs: number;
   readonly #dependencies: ServiceStateDependencies;
   readonly #listeners = new Set<() => void>();
   readonly #logLag = new LagMeter();
@@ -109,17 +121,30 @@ export class ServiceState {
   #ownFault: Fault | undefined;
   #recoveredAtMs = 0;
 
-  constructor(options: { readonly heartbeatMs: number }, dependencies: ServiceStateDependencies) {
+  constructor(options: ServiceStateOptions, dependencies: ServiceStateDependencies) {
     this.#tickMs = options.heartbeatMs;
+    this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#timeoutMs = dependencies.diskMonitor.slowMs;
     this.#dependencies = dependencies;
-    this.peers = new PeerReports({
-      raw: dependencies.raw,
-      transport: dependencies.transport,
-      now: () => this.#nowMs,
-      ownReport: () => this.#report(),
-    });
+    this.peers = new PeerReports(
+      { missedMs: this.#timeoutMs },
+      {
+        raw: dependencies.raw,
+        transport: dependencies.transport,
+        now: () => this.#nowMs,
+        ownReport: () => this.#report(),
+      },
+    );
   }
+
+  /** True while the member cannot answer the calls that need the cluster. */
+  get sendsAway(): boolean {
+    return this.refused !== "none";
+  }
+
+  /** Returns true if a call that needs the cluster must be refused instead of waiting. */
+  readonly refuses = (call: RefusableCall): boolean =>
+    this.refused !== "none" && (this.refused === "all" || isRepeated(call));
 
   /** Describes the state for clients and operators. It is undefined while the member is in service. */
   get problem(): string | undefined {
@@ -128,7 +153,7 @@ export class ServiceState {
     return outOfServicePrefix + cause;
   }
 
-  /** Calls `listener` when `fault` or `sendsAway` changes, until the returned function is called. */
+  /** Calls `listener` when the fault or the refused calls change, until the returned function is called. */
   subscribe(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -158,7 +183,7 @@ export class ServiceState {
     const isSlow = longestMs >= timeouts.suspect * this.#timeoutMs;
     // A peer that sends its clients away relies on this member, which must therefore check its own links.
     const isReliedOn = this.peers.voters.some(({ report }) => report?.sendsAway);
-    this.peers.tick(hasFault || isSlow || isReliedOn || this.peers.isLeaderIsolated);
+    this.peers.tick(hasFault || isSlow || isReliedOn || this.peers.isLeaderOutOfTouch);
   }
 
   /** Brings the state up to date. Call it when a symptom must take effect before the next tick. */
@@ -168,20 +193,14 @@ export class ServiceState {
     if (!symptoms.isReady) return symptoms;
     this.#measureLag(symptoms);
     const isCutOff = this.#checkCutOff();
-    this.peers.needsAnswers = isCutOff && this.#dependencies.raw.role !== "leader";
     this.#ownFault = this.#faultOf(symptoms, isCutOff);
     if (this.#ownFault) this.#recoveredAtMs = this.#nowMs + recoveryMs;
     const fault = this.#ownFault ?? (this.#nowMs < this.#recoveredAtMs ? this.fault : undefined);
-    if (fault && this.peers.hasQuorum(isCutOff ? this.#mayServeApart : this.#mayServe))
-      this.#enter(fault, isCutOff || this.#isBehind || symptoms.isBlocked);
-    else this.#enter(undefined, false);
+    if (fault && (isCutOff || this.peers.hasQuorum(this.#mayServe)))
+      this.#enter(fault, this.#refusedFor(symptoms, isCutOff));
+    else this.#enter(undefined, "none");
     return symptoms;
   }
-
-  /** If all links are slow, every follower finds itself cut off, and none is better than another. */
-  readonly #mayServeApart = (peer: PeerRecord): boolean =>
-    !peer.isGone &&
-    (peer.report?.isWell !== false || peer.roundTripMs < this.#timeoutMs || this.#isLost(peer));
 
   /** A peer's silence does not end the state, because this member's own link may be the cause. */
   readonly #mayServe = (peer: PeerRecord): boolean =>
@@ -191,12 +210,28 @@ export class ServiceState {
     return this.peers.silenceMs(peer) >= timeouts.lost * this.#timeoutMs;
   }
 
-  #faultOf({ isDamaged, isFull, isUnflushed }: Symptoms, isCutOff: boolean): Fault | undefined {
+  #faultOf(symptoms: Symptoms, isCutOff: boolean): Fault | undefined {
+    const { isDamaged, isFull, isUnflushed } = symptoms;
     if (isCutOff) return "cutOff";
     if (isDamaged) return "repair";
     if (isFull) return "full";
     if (!this.#isBehind) return isUnflushed ? "unflushed" : undefined;
-    return this.#dependencies.diskMonitor.stallMs >= this.#timeoutMs ? "hung" : "behind";
+    return this.#isHung(symptoms) ? "hung" : "behind";
+  }
+
+  #refusedFor(symptoms: Symptoms, isCutOff: boolean): Refused {
+    if (symptoms.isBlocked) return "all";
+    const isLate = this.#isHung(symptoms) || this.#lagMs >= this.#requestTimeoutMs;
+    return isCutOff || (this.#isBehind && isLate) ? "repeated" : "none";
+  }
+
+  /**
+   * A disk is merely slow while it takes about as long as it did for the last write. A call waits for
+   * the write in flight and then for its own, so two writes must also fit into the request timeout.
+   */
+  #isHung({ lastWriteMs }: Symptoms): boolean {
+    const overdueMs = this.#dependencies.diskMonitor.stallMs - lastWriteMs;
+    return overdueMs >= this.#timeoutMs || 2 * lastWriteMs >= this.#requestTimeoutMs;
   }
 
   /** A lag counts only against peers whose disks are prompt, or have stalled for less than half as long. */
@@ -223,11 +258,11 @@ export class ServiceState {
     const { peers } = this;
     const suspectMs = timeouts.suspect * this.#timeoutMs;
     const lacksLeader = peers.isolationMs >= this.#timeoutMs;
-    // A leader's answers can queue behind forwarded writes, and an election deals with its slow links.
-    const maxRoundTripMs =
-      this.#dependencies.raw.role === "leader" ? Number.POSITIVE_INFINITY : this.#timeoutMs;
+    // While this member and its leader hear each other, an answer is merely late.
+    const maxSilenceMs =
+      lacksLeader || peers.isLeaderOutOfTouch ? suspectMs : this.#requestTimeoutMs;
     const isOutOfReach = (peer: PeerRecord) =>
-      peers.silenceMs(peer) >= suspectMs || peer.roundTripMs >= maxRoundTripMs;
+      peers.silenceMs(peer) >= maxSilenceMs || peer.roundTripMs >= this.#requestTimeoutMs;
     const mayWorkApart = (peer: PeerRecord) =>
       !peer.isGone && (isOutOfReach(peer) || (lacksLeader && peer.report?.isInTouch === true));
     const sinceMs = peers.hasQuorum(mayWorkApart)
@@ -237,11 +272,11 @@ export class ServiceState {
     return sinceMs !== undefined && this.#nowMs - sinceMs >= suspectMs;
   }
 
-  #enter(fault: Fault | undefined, sendsAway: boolean): void {
-    if (fault === this.fault && sendsAway === this.sendsAway) return;
+  #enter(fault: Fault | undefined, refused: Refused): void {
+    if (fault === this.fault && refused === this.refused) return;
     const isNews = (fault === undefined) !== (this.fault === undefined);
     this.fault = fault;
-    this.sendsAway = sendsAway;
+    this.refused = refused;
     if (isNews) this.#log();
     for (const listener of [...this.#listeners]) listener();
   }

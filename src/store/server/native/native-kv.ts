@@ -163,6 +163,10 @@ class WaitingGet {
     this.session = session;
   }
 
+  get headers(): readonly string[] {
+    return this.call.headers;
+  }
+
   onReadable(): void {
     this.session.onReadable(this.call);
   }

@@ -20,6 +20,7 @@ import {
   MessageType,
 } from "../../../wire/generated/portal.ts";
 import { AuthenticateResponse } from "../../../wire/generated/rpc.ts";
+import { repeatingHeaders } from "../../../wire/repeated-calls.ts";
 import { CallActivity, type MethodActivity } from "../../api/activity/call-activity.ts";
 import type { MemberActivity } from "../../api/activity/member-activity.ts";
 import type { Callers } from "../../api/auth/callers.ts";
@@ -74,7 +75,10 @@ export class MemberSession implements NativeSession, KvSession {
     { remoteAddress, secure, certificate, output }: NativePeer,
   ) {
     this.#services = services;
-    this.caller = { headers: [], peer: { address: remoteAddress, secure, certificate } };
+    this.caller = {
+      headers: repeatingHeaders,
+      peer: { address: remoteAddress, secure, certificate },
+    };
     this.#account = services.inFlight.accountOf({ remoteAddress });
     this.#output = output;
     this.#local = new LocalSession(remoteAddress, secure, certificate, this);
@@ -231,7 +235,11 @@ export class MemberSession implements NativeSession, KvSession {
    */
   async #useToken(call: NativeCall, token: string): Promise<void> {
     const { callers, activity } = this.#services;
-    const caller = { headers: ["token", token], peer: this.caller.peer, cancelled: false };
+    const caller = {
+      headers: ["token", token, ...repeatingHeaders],
+      peer: this.caller.peer,
+      cancelled: false,
+    };
     call.tap = new CallActivity(activity.login, caller, this.#origins);
     try {
       if (callers.isUndecided(caller)) await callers.whenDecided(caller);
@@ -245,7 +253,7 @@ export class MemberSession implements NativeSession, KvSession {
   }
 
   #setToken(token: string): void {
-    this.caller = { headers: ["token", token], peer: this.caller.peer };
+    this.caller = { headers: ["token", token, ...repeatingHeaders], peer: this.caller.peer };
     this.#watches.onLogin();
     this.#keepAlive.onLogin();
   }
