@@ -9,9 +9,16 @@ import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { plainRejection } from "../../io/net/http-header-limits.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../rpc/http2/http-handler.ts";
 import { ignoringReceiver } from "../../rpc/http2/stream.ts";
-import { ErrorCode, type ServerHandler } from "../../rpc/http2/types.ts";
+import {
+  ErrorCode,
+  type HeaderList,
+  type Http2Stream,
+  type ServerHandler,
+  type StreamReceiver,
+} from "../../rpc/http2/types.ts";
 import type { NativeCall } from "../../rpc/native/native-call.ts";
 import type { NativeSession, OpenSession } from "../../rpc/native/native-session.ts";
+import { isRepeated } from "../../wire/repeated-calls.ts";
 import { failWith } from "../api/failed-calls.ts";
 import { Gateway } from "../api/gateway/gateway.ts";
 import { sendStatus } from "../api/gateway/gateway-status.ts";
@@ -19,7 +26,8 @@ import { textReply } from "../api/http/endpoint.ts";
 import type { HttpRouter } from "../api/http/http-router.ts";
 import { parseTarget } from "../api/http/serve-endpoint.ts";
 import { requestTimeoutOf, type ServerConfig } from "../config/server-config.ts";
-import { kindOfClientPath, MemberGate, type RequestKind } from "./member-gate.ts";
+import { EarlyStream, maxEarlyBytes } from "./early-stream.ts";
+import { kindOfClientPath, MemberGate } from "./member-gate.ts";
 import { httpWithoutReplica } from "./member-http.ts";
 import type { MemberServices } from "./member-services.ts";
 
@@ -54,16 +62,13 @@ export class GatedServices {
     this.metricsHttp = this.#gatedHttp(() => router().metrics);
   }
 
-  /**
-   * Only clients that do not wait for SETTINGS are refused here (see held-connections.ts). They get
-   * a status instead of REFUSED_STREAM, because a reset cannot name the cause.
-   */
+  /** Only clients that do not wait for SETTINGS reach a starting member (see held-connections.ts). */
   readonly onGrpcStream: ServerHandler["onStream"] = (stream, headers, endStream) => {
     if (this.services && this.gate.serves("call"))
       return this.services.grpc.onStream(stream, headers, endStream);
-    stream.sendHeaders([...unavailableStatus, "grpc-message", refusalText(this.gate)], true);
-    if (this.gate.damage !== undefined) stream.session.goAway(ErrorCode.NO_ERROR);
-    return { ...ignoringReceiver, onData: (_source, start, end) => stream.consume(end - start) };
+    if (this.gate.damage !== undefined || isRepeated({ headers }))
+      return refuseStream(stream, this.gate);
+    return this.#holdStream(stream, headers, endStream);
   };
 
   readonly openNative: OpenSession = (peer) => {
@@ -86,15 +91,41 @@ export class GatedServices {
     return Object.assign(handle, { takesWebSockets: true });
   }
 
-  async #waitAtGate(path: string, { body, signal }: HttpRequest): Promise<void> {
-    const admit = (kind: RequestKind, signal: AbortSignal) =>
-      new Promise((resolve) => this.gate.admit(kind, { bytes: body.length, signal }, resolve));
-    if (Gateway.owns(path)) {
-      const limit = anySignal([signal, AbortSignal.timeout(requestTimeoutOf(this.#config))]);
-      await admit("json", limit.signal).finally(limit.dispose);
-    }
-    await admit(kindOfClientPath(path), signal);
+  #holdStream(stream: Http2Stream, headers: HeaderList, endStream: boolean): StreamReceiver {
+    const early = new EarlyStream(stream);
+    void this.#waitForStart(maxEarlyBytes, early.signal).then(() => {
+      const isServed = this.gate.serves("call") && !early.signal.aborted;
+      early.handOver(
+        isServed ? this.onGrpcStream(stream, headers, endStream) : refuseStream(stream, this.gate),
+      );
+    });
+    return early;
   }
+
+  async #waitAtGate(path: string, { body, signal }: HttpRequest): Promise<void> {
+    const bytes = body.length;
+    if (Gateway.owns(path)) await this.#waitForStart(bytes, signal);
+    await new Promise((resolve) =>
+      this.gate.admit(kindOfClientPath(path), { bytes, signal }, resolve),
+    );
+  }
+
+  /** Waits for at most the request timeout. */
+  async #waitForStart(bytes: number, cancelled: AbortSignal): Promise<void> {
+    const { signal, dispose } = anySignal([
+      cancelled,
+      AbortSignal.timeout(requestTimeoutOf(this.#config)),
+    ]);
+    await new Promise((resolve) => this.gate.admit("patient", { bytes, signal }, resolve));
+    dispose();
+  }
+}
+
+/** Sends a status instead of REFUSED_STREAM, because a reset cannot name the cause. */
+function refuseStream(stream: Http2Stream, gate: MemberGate): StreamReceiver {
+  stream.sendHeaders([...unavailableStatus, "grpc-message", refusalText(gate)], true);
+  if (gate.damage !== undefined) stream.session.goAway(ErrorCode.NO_ERROR);
+  return { ...ignoringReceiver, onData: (_source, start, end) => stream.consume(end - start) };
 }
 
 export function refusalText({ damage, repairStatus }: MemberGate): string {

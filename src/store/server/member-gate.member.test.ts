@@ -95,8 +95,18 @@ test.each(["0", "1"])(
     const native = await RawPeer.connect(nativeUrl);
     onTestFinished(() => native.destroy());
     native.send(plainSet("native", "1"), plainGet("native"));
+    // Like Rust's client, this one sends its call without waiting for SETTINGS.
+    const eager = connect(url).on("error", () => {});
+    onTestFinished(() => eager.destroy());
+    const put = eager.request({
+      ":method": "POST",
+      ":path": "/etcdserverpb.KV/Put",
+      "content-type": "application/grpc",
+    });
+    put.end(Buffer.from("00000000030a0161", "hex"));
     let answered = 0;
     const requests = [
+      once(put, "response").then(([headers]) => headers["grpc-status"] === undefined),
       grpcJs.call("put", { key: Buffer.from("grpc-js") }),
       client.put("client", "1"),
       fetch(`${url}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}' }).then(({ ok }) => ok),

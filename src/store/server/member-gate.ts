@@ -42,8 +42,8 @@ export type RequestKind =
   | "bootstrap"
   /** A gRPC call, or a call that a peer forwards. Its sender can try another member. */
   | "call"
-  /** A JSON call within the request timeout. Clients such as Patroni move only if they get no answer. */
-  | "json"
+  /** A call that would wait on etcd and that its client does not repeat, until the request timeout. */
+  | "patient"
   /** Any other HTTP request or native message. Its sender may know only this member. */
   | "other";
 
@@ -53,18 +53,18 @@ type Verdict = "serve" | "wait" | "refuse";
 // biome-ignore format: This is a table.
 const verdicts = {
   /** Discovery, a takeover or the replay of the WAL is in progress. There is no replica yet. */
-  opening:    { health: "serve",  metrics: "refuse", bootstrap: "refuse", call: "refuse", json: "wait",   other: "wait" },
+  opening:    { health: "serve",  metrics: "refuse", bootstrap: "refuse", call: "refuse", patient: "wait",   other: "wait" },
   /** Damage was found, and there is no replica until the repair opens the next one. */
-  repairing:  { health: "serve",  metrics: "serve",  bootstrap: "refuse", call: "refuse", json: "wait",   other: "refuse" },
+  repairing:  { health: "serve",  metrics: "serve",  bootstrap: "refuse", call: "refuse", patient: "wait",   other: "refuse" },
   /** The replica is open, and waits for a leader or for the entries that it lacks. */
-  catchingUp: { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "refuse", json: "wait",   other: "wait" },
+  catchingUp: { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "refuse", patient: "wait",   other: "wait" },
   /** Catching up takes longer than an ordinary election, so there is no telling when it ends. */
-  delayed:    { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "refuse", json: "wait",   other: "refuse" },
-  serving:    { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "serve",  json: "serve",  other: "serve" },
+  delayed:    { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "refuse", patient: "wait",   other: "refuse" },
+  serving:    { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "serve",  patient: "serve",  other: "serve" },
   /** The state is still complete. Open connections drain, and long-lived streams are ended. */
-  stopping:   { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "serve",  json: "serve",  other: "serve" },
+  stopping:   { health: "serve",  metrics: "serve",  bootstrap: "serve",  call: "serve",  patient: "serve",  other: "serve" },
   /** The member closes without a complete replica. */
-  abandoned:  { health: "refuse", metrics: "refuse", bootstrap: "refuse", call: "refuse", json: "refuse", other: "refuse" },
+  abandoned:  { health: "refuse", metrics: "refuse", bootstrap: "refuse", call: "refuse", patient: "refuse", other: "refuse" },
 } as const satisfies Record<string, Record<RequestKind, Verdict>>;
 
 export type MemberState = keyof typeof verdicts;
