@@ -1,13 +1,14 @@
 // Checks when a simulated member goes out of service and, above all, when it must not.
 // client-view/ checks what its clients notice.
 
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import { silentLogger } from "../src/base/log/logger.ts";
 import { systemError } from "../src/io/testing/memory-disk.ts";
 import { MaintenanceService } from "../src/store/api/admin/maintenance-service.ts";
+import type { ReplicaDependencies } from "../src/store/member/replica/replica-options.ts";
 import { grantCommand, putCommand } from "../src/store/member/testing/member-world.ts";
 import { type Message, MessageType } from "../src/store/raft/message.ts";
-import { EtcdErrors, outOfService } from "../src/wire/errors.ts";
+import { EtcdErrors, outOfService, toStatusError } from "../src/wire/errors.ts";
 import { cutLinks, fillDisk, heal } from "./client-view/member-faults.ts";
 import type { Machine, MachineOptions } from "./machine.ts";
 import { ScriptedCluster } from "./scripted-cluster.ts";
@@ -379,6 +380,20 @@ it("a lease query that a short partition has lost is sent again", async () => {
   heal(follower, cluster);
   await cluster.pass(2000);
   expect(answers).toMatchObject([{ grantedTtl: 60 }]);
+});
+
+it("a slow lease query is answered although its copies fail", async () => {
+  const [, follower] = await start();
+  const { repairParts, leaseCalls } = replicaOf(follower);
+  const times = { ttl: 50, grantedTtl: 60 } as never;
+  vi.spyOn((repairParts as ReplicaDependencies).calls, "leaseTimes")
+    .mockRejectedValue(toStatusError(EtcdErrors.noLeader))
+    .mockReturnValueOnce(
+      new Promise((resolve) => cluster.queue.schedule(4000, () => resolve(times))),
+    );
+  const answer = leaseCalls.times(1n, false).catch(String);
+  await cluster.pass(8000);
+  expect(await answer).toBe(times);
 });
 
 it.each([0, 2])("a hung member relies on one that has just recovered (member %i)", async (at) => {

@@ -104,15 +104,15 @@ export class LeaseCalls {
 
   /**
    * Sends copies of a request whose prompt answer is overdue, because a short partition may have cost
-   * it its connection. Earlier copies still count, in case the leader is merely slow.
+   * it its connection. The first answer counts, in case the leader is merely slow, and a copy that fails
+   * changes nothing.
    */
   #send<T>(request: () => Promise<T>, { isPrompt }: { readonly isPrompt: boolean }): Promise<T> {
     if (!isPrompt) return request();
     const { clock, confirmMs } = this.#dependencies;
     const { promise, resolve, reject } = withResolvers<T>();
-    const send = () => void request().then(resolve, reject);
-    const copies = repeat(clock, confirmMs / 2, send);
-    send();
+    const copies = repeat(clock, confirmMs / 2, () => void request().then(resolve, () => {}));
+    request().then(resolve, reject);
     return this.#untilLeaderChanges(promise).finally(() => copies.cancel());
   }
 
