@@ -8,8 +8,6 @@ import { firstReply, type PeerClient } from "../../peer/peer-client.ts";
 
 export type PeerCalls = ReturnType<typeof peerCallsOver>;
 
-const versionTimeoutMs = 5000;
-
 /** Makes the calls through `client`. A member can have several peer URLs, and the first answer is used. */
 export function peerCallsOver(client: PeerClient) {
   return {
@@ -45,7 +43,7 @@ export function peerCallsOver(client: PeerClient) {
     promote: (urls: readonly string[], id: bigint, timeoutMs: number, token: string | undefined) =>
       firstReply(urls, (url) => client.promote(url, id, timeoutMs, token)).catch(throwStatusError),
     /** Gets a member's versions. Resolves to undefined if the member does not answer. */
-    versions: (urls: readonly string[], timeoutMs = versionTimeoutMs) =>
+    versions: (urls: readonly string[], timeoutMs: number) =>
       firstReply(urls, (url) => client.versions(url, timeoutMs)).catch(() => undefined),
   };
 }

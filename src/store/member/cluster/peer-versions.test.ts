@@ -34,6 +34,7 @@ function start(second: Peer, third: Peer, { clusterVersion = "", isJoining = fal
   const versions = vi.fn(async ([url]: [string], ms: number) => peers[url] ?? delay(clock, ms));
   const warn = vi.fn();
   const dependencies = {
+    clock,
     replica,
     membership,
     leadership,
@@ -91,6 +92,16 @@ test.each([
   const { clock, outcome } = start(second, hanging, {});
   await clock.pass(1000);
   expect(await outcome).toBe("published");
+});
+
+test("uses an answer that takes several election timeouts", async () => {
+  const { clock, versions, replica } = start(hanging, hanging, {});
+  versions.mockImplementation(async (_, timeoutMs) => {
+    await delay(clock, Math.min(timeoutMs, 3600));
+    return timeoutMs < 3600 ? undefined : converted;
+  });
+  await clock.pass(8000);
+  expect(replica.proposeAsync).toHaveBeenCalled();
 });
 
 test("asks no peer if the stored cluster version is supported", async () => {

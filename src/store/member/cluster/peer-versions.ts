@@ -6,8 +6,12 @@
 // cannot join a cluster whose version is newer than its own.
 
 import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { waitAtMost } from "../../../io/time/delay.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
+import { type PeerTimeouts, peerTimeoutMs } from "../../peer/peer-answers.ts";
+import type { RemoteVersions } from "../../peer/peer-client.ts";
 import { minClusterVersion } from "../../peer/peer-protocol.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import type { Replication } from "../loop/replication.ts";
@@ -16,12 +20,13 @@ import type { Membership } from "../membership/membership.ts";
 import type { PeerCalls } from "./peer-calls.ts";
 
 export interface PeerVersionsDependencies {
+  readonly clock: Clock;
   readonly membership: Membership;
   readonly knownMembers: readonly Member[];
   readonly calls: PeerCalls;
   readonly logger: Logger;
   readonly replica: Pick<Replication, "memberId" | "isStopped">;
-  readonly timeouts: { readonly electionTimeoutMs: number };
+  readonly timeouts: PeerTimeouts;
   readonly leadership: Pick<LeaderTracker, "leader" | "changed">;
 }
 
@@ -32,14 +37,19 @@ export interface PeerVersionsDependencies {
 export async function checkPeerVersions(dependencies: PeerVersionsDependencies): Promise<void> {
   const { replica, membership, knownMembers, calls, leadership, logger, timeouts } = dependencies;
   const isSupported = (version = "") => (compareVersions(version, minClusterVersion) ?? -1) >= 0;
+  // An answer that is too late for its round counts in the next one.
+  const versions = new Map<bigint, RemoteVersions>();
+  const ask = async ({ ID, peerURLs }: Member): Promise<void> => {
+    const answer = await calls.versions(peerURLs, peerTimeoutMs(timeouts));
+    if (answer) versions.set(ID, answer);
+  };
   for (let hasWarned = false; !isSupported(membership.clusterVersion); ) {
     if (replica.isStopped) throw toStatusError(EtcdErrors.stopped);
     const { leader } = leadership;
     const known = knownMembers.filter(({ ID }) => !membership.get(ID) && !membership.isRemoved(ID));
     const others = [...membership.list(), ...known].filter(({ ID }) => ID !== replica.memberId);
-    const answers = await Promise.all(
-      others.map(({ peerURLs }) => calls.versions(peerURLs, timeouts.electionTimeoutMs)),
-    );
+    await waitAtMost(dependencies.clock, timeouts.electionTimeoutMs, Promise.all(others.map(ask)));
+    const answers = others.map(({ ID }) => versions.get(ID));
     refuseOldMembers(others, answers);
     if (answers.some((one) => isSupported(one?.cluster))) return;
     // A silent member of a 3.4 cluster may be old. In a new cluster, it may not have started yet.

@@ -25,7 +25,6 @@ export interface PublishDependencies extends PeerVersionsDependencies {
   readonly replica: Pick<Replication, "memberId" | "isStopped" | "proposeAsync" | "canReadNow"> & {
     readonly clusterVersion: string;
   };
-  readonly timeouts: { readonly electionTimeoutMs: number; readonly requestTimeoutMs: number };
   readonly disk: { readonly hasFlushFailed: boolean; readonly isLogFull?: boolean };
   readonly stateMachine: StateMachine;
   readonly loop: Pick<RaftLoop, "isSingleMember">;

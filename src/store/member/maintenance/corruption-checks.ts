@@ -30,7 +30,7 @@ import { hashKvIncrementally } from "./incremental-hash.ts";
 
 const firstRetryMs = 100;
 /** A fresh hash may read the whole database, so its timeout allows for this slow a peer. */
-const minHashedBytesPerMs = 10_000;
+export const minHashedBytesPerMs = 10_000;
 
 /** Gets a hash from one of a peer's URLs. */
 type HashRequest = (url: string) => Promise<RemoteHash>;

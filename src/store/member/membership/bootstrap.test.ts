@@ -199,3 +199,11 @@ test("a joining member asks the next peer if the first one knows no members yet"
   const joined = await bootstrapMember(flags as never, { peerClient } as never);
   expect(joined).toMatchObject({ memberId: 3n, clusterId: 9n });
 });
+
+test("a joining member waits for the member list as long as for any request", async () => {
+  const timeouts: number[] = [];
+  const members = (_: string, timeoutMs: number) => Promise.reject(timeouts.push(timeoutMs));
+  const joining = begin({ clusterState: "existing", requestTimeoutMs: 25_000 }, { members });
+  await expect(joining).rejects.toThrow("cannot fetch cluster info");
+  expect(timeouts).toEqual([25_000, 25_000]);
+});

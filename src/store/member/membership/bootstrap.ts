@@ -78,7 +78,7 @@ const lowestClusterVersion = "3.0.0";
  * Timeout for asking the other initial members whether this member has already been bootstrapped.
  */
 const bootstrapCheckTimeoutMs = 1000;
-const joinTimeoutMs = 10_000;
+const minJoinTimeoutMs = 10_000;
 
 /** Remedies for the failures below. */
 const hints = {
@@ -174,7 +174,8 @@ async function joinCluster(
   checkDuplicateUrls(options.initialCluster);
   const named = initialMembers(options);
   const others = urlsOfOthers(named, options.name);
-  const existing = await fetchCluster(others, peerClient);
+  const timeoutMs = Math.max(minJoinTimeoutMs, options.requestTimeoutMs);
+  const existing = await fetchCluster(others, timeoutMs, peerClient);
   // A member that has already joined skips the --initial-cluster check, because the membership may
   // have changed since then.
   const known = existing.members.find(({ ID }) => ID === options.joinedAs);
@@ -198,12 +199,13 @@ async function joinCluster(
 
 async function fetchCluster(
   urls: readonly string[],
+  timeoutMs: number,
   peerClient: PeerClient,
 ): Promise<RemoteCluster> {
   const prefix = "cannot fetch cluster info from peer urls:";
   let hasEmptyList = false;
   const ask = async (url: string) => {
-    const cluster = await peerClient.members(url, joinTimeoutMs);
+    const cluster = await peerClient.members(url, timeoutMs);
     if (cluster.members.length > 0) return cluster;
     // This peer is joining or rejoining too, so the next one is asked.
     hasEmptyList = true;

@@ -2,6 +2,7 @@
 // and the cluster version monitor.
 
 import { serverVersion } from "../../../base/versions.ts";
+import { peerTimeoutMs } from "../../peer/peer-answers.ts";
 import type { LoggedCommand } from "../apply/state-machine.ts";
 import { type ConfChangeRequest, Reconfigurer } from "../cluster/reconfigurer.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
@@ -69,7 +70,7 @@ export function createClusterServices(
     memberId: options.memberId,
     version: serverVersion,
     isLeader: () => replica.isLeader,
-    versionsOf: (member) => calls.versions(member.peerURLs),
+    versionsOf: (member) => calls.versions(member.peerURLs, peerTimeoutMs(options)),
     setClusterVersion: (version) => propose(stateMachine.versionCommand(version)),
     endDowngrade: () => propose(stateMachine.downgradeCommand(false, "")),
   });

@@ -5,8 +5,10 @@ import { anySignal, orAborted } from "../../../base/async/abort.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
+import { waitAtMost } from "../../../io/time/delay.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { unreachable } from "../../peer/no-peers.ts";
+import { collectAnswers, type PeerTimeouts, peerTimeoutMs } from "../../peer/peer-answers.ts";
 import type { PeerClient } from "../../peer/peer-client.ts";
 import { formatId } from "../../peer/peer-protocol.ts";
 import type { DatabaseOffer, DatabaseRequest, Transport } from "../../peer/types.ts";
@@ -17,9 +19,8 @@ import type { DatabaseDownload } from "../snapshot/database-download.ts";
 import { unavailable } from "./unavailable.ts";
 
 export interface DonorSearchOptions
-  extends Pick<BootstrapOptions, "name" | "peerUrls" | "initialCluster"> {
-  readonly electionTimeoutMs: number;
-}
+  extends Pick<BootstrapOptions, "name" | "peerUrls" | "initialCluster">,
+    PeerTimeouts {}
 
 export interface DonorSearchDependencies {
   readonly clock: Clock;
@@ -43,7 +44,9 @@ export interface Candidate {
 }
 
 const maxPeers = 64;
-const downloadIdleMs = 10_000;
+const noAnswer = "it does not answer";
+/** A donor flushes before it sends data, which takes several syncs of a disk that may be slow. */
+const transferIdle = { minMs: 10_000, electionTimeouts: 10 };
 /** A follower that lags by fewer entries is preferred to the leader, which has more work. */
 const leaderPenaltyEntries = 5000;
 /**
@@ -109,29 +112,35 @@ export class DonorSearch {
     )?.id;
   }
 
-  /** Adds the members that any known address of this cluster lists. */
+  /** Adds the members that any known address of this cluster lists. A late answer still counts. */
   async discover(): Promise<void> {
     const { name, peerUrls, initialCluster, electionTimeoutMs } = this.#options;
-    const { peerClient, listMembers } = this.#dependencies;
+    const { clock, peerClient, listMembers } = this.#dependencies;
     const named = (await listMembers?.({ name, peerUrls }).catch(() => {})) ?? initialCluster;
     const known = [...this.#peers.values()].flatMap((peer) => peer.peerURLs);
     const urls = new Set([...known, ...named.flatMap((member) => member.peerUrls)]);
     const ask = async (url: string) => {
-      const cluster = await peerClient?.members(url, 2 * electionTimeoutMs);
+      const cluster = await peerClient?.members(url, peerTimeoutMs(this.#options));
       if (cluster?.clusterId === this.#request.clusterId)
         for (const one of cluster.members) this.add(one);
     };
-    await Promise.allSettled([...urls].filter((url) => !peerUrls.includes(url)).map(ask));
+    const asked = [...urls].filter((url) => !peerUrls.includes(url)).map(ask);
+    await waitAtMost(clock, 2 * electionTimeoutMs, Promise.allSettled(asked));
   }
 
-  /** Asks every peer what it can offer. Resolves to the answers, with the best donor first. */
-  async probe(signal: AbortSignal): Promise<readonly Candidate[]> {
-    const ask = async ({ ID, name }: Peer, url: string): Promise<Candidate> => {
-      const peer = { id: ID, name: name || `member ${formatId(ID)}`, url };
+  /**
+   * Asks every peer what it can offer. Resolves to the answers, with the best donor first. It waits for
+   * slow peers unless one that has not failed a download offers `minIndex`.
+   */
+  async probe(
+    signal: AbortSignal,
+    minIndex = this.#request.committed.index,
+  ): Promise<readonly Candidate[]> {
+    const ask = async (peer: Candidate): Promise<Candidate> => {
       try {
         return {
           ...peer,
-          offer: await this.#fetch(url, { isProbe: true }, signal, async (offer) => offer),
+          offer: await this.#fetch(peer.url, { isProbe: true }, signal, async (offer) => offer),
         };
       } catch (error) {
         const { code } = error as StatusError;
@@ -142,15 +151,22 @@ export class DonorSearch {
         return { ...peer, refusal: errorText(error), isUnsupported, isDamaged };
       }
     };
-    const asked = [...this.#peers.values()].flatMap((one) =>
-      one.peerURLs.map((url) => ask(one, url)),
+    const peers = [...this.#peers.values()].flatMap(({ ID, name, peerURLs }) =>
+      peerURLs.map((url) => ({ id: ID, name: name || `member ${formatId(ID)}`, url })),
+    );
+    const answers = await collectAnswers(
+      this.#dependencies.clock,
+      2 * this.#options.electionTimeoutMs,
+      peers.map(ask),
+      ({ offer, url }) =>
+        offer !== undefined && offer.index >= minIndex && !this.#attempts.has(url),
     );
     const attempts = ({ url }: Candidate) => this.#attempts.get(url) ?? 0;
     const score = ({ offer }: Candidate) =>
       (offer?.index ?? 0) - (offer?.isLeader ? leaderPenaltyEntries : 0);
-    this.#candidates = (await Promise.all(asked)).sort(
-      (a, b) => attempts(a) - attempts(b) || score(b) - score(a),
-    );
+    this.#candidates = peers
+      .map((peer, at) => answers[at] ?? { ...peer, refusal: noAnswer })
+      .sort((a, b) => attempts(a) - attempts(b) || score(b) - score(a));
     return this.#candidates;
   }
 
@@ -205,10 +221,11 @@ export class DonorSearch {
     const { clock, peerClient } = this.#dependencies;
     const ended = new AbortController();
     const { signal, dispose } = anySignal([outer, ended.signal]);
-    const timeoutMs = Math.max(2 * this.#options.electionTimeoutMs, held ? downloadIdleMs : 0);
+    const idleMs = transferIdle.electionTimeouts * this.#options.electionTimeoutMs;
+    const timeoutMs = held ? Math.max(idleMs, transferIdle.minMs) : peerTimeoutMs(this.#options);
     // Only the waits for the peer are timed, so that a slow local disk does not end the transfer.
     const fromPeer = async <Value>(work: Promise<Value>): Promise<Value> => {
-      const timer = clock.setTimer(timeoutMs, () => ended.abort(unavailable("it does not answer")));
+      const timer = clock.setTimer(timeoutMs, () => ended.abort(unavailable(noAnswer)));
       try {
         return await orAborted(work, signal);
       } catch (error) {

@@ -1,5 +1,5 @@
 // Tests the repair of members whose data is readable but differs from the majority's.
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { withResolvers } from "../../../../base/async/with-resolvers.ts";
 import { silentLogger } from "../../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
@@ -54,6 +54,16 @@ test("repairs the member that differs and ends its alarm, despite a power cut", 
   await odd.start();
   await cluster.until(() => leader.replica.alarms().length === 0);
   await cluster.healed();
+});
+
+test("gives the peers more time to hash a large database", async () => {
+  const { cluster, odd, raise } = await diverged(1);
+  for (const { store } of cluster.members.map(({ replica }) => replica))
+    vi.spyOn(store, "size").mockReturnValue({ ...store.size(), totalBytes: 8e9 });
+  const hashKv = vi.spyOn(cluster.peerClient, "hashKv");
+  await raise(odd.id);
+  await cluster.until(() => hashKv.mock.lastCall);
+  expect(hashKv.mock.lastCall?.[3]).toBeGreaterThan(800_000);
 });
 
 /** Damages another value than the diverged one on each of `members`, and awaits their repair. */

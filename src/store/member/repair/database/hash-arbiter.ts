@@ -10,10 +10,14 @@ import { delay } from "../../../../io/time/delay.ts";
 import { AlarmRequest } from "../../../../wire/generated/rpc.ts";
 import type { KeyValueHash } from "../../../mvcc/hash/history-hash.ts";
 import { noPeerClient } from "../../../peer/no-peers.ts";
+import { peerTimeoutMs } from "../../../peer/peer-answers.ts";
 import { firstReply } from "../../../peer/peer-client.ts";
 import { AlarmType } from "../../apply/alarm-set.ts";
 import { CommandField } from "../../apply/command-field.ts";
-import { DataInconsistencyError } from "../../maintenance/corruption-checks.ts";
+import {
+  DataInconsistencyError,
+  minHashedBytesPerMs,
+} from "../../maintenance/corruption-checks.ts";
 import { agreeingMajority } from "../../maintenance/corruption-rules.ts";
 import { hashKvIncrementally } from "../../maintenance/incremental-hash.ts";
 import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
@@ -31,7 +35,7 @@ export interface HashArbiterDependencies extends MemberDependencies {
 /** Each round hashes the whole history on every member, so the rounds back off. */
 const minRetryMs = 200;
 const maxRetryMs = 60_000;
-const hashTimeoutMs = 120_000;
+const minHashTimeoutMs = 120_000;
 
 export class HashArbiter {
   readonly #options: MemberOptions;
@@ -98,9 +102,10 @@ export class HashArbiter {
     const hashes = new Map([
       [replica.memberId, [own.revision, own.compactRevision, own.hash].join()],
     ]);
+    const hashTimeoutMs = minHashTimeoutMs + replica.store.size().totalBytes / minHashedBytesPerMs;
     const ask = async (id: bigint, url: string) => {
       // This is a linearizable read, also on etcd, so the peer has applied the alarm afterwards.
-      await peerClient.downgradeEnabled(url, this.#options.requestTimeoutMs);
+      await peerClient.downgradeEnabled(url, peerTimeoutMs(this.#options));
       const answer = await peerClient.hashKv(url, replica.clusterId, 0, hashTimeoutMs);
       hashes.set(id, [answer.currentRevision, answer.compactRevision, answer.hash].join());
     };

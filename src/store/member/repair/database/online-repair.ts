@@ -104,7 +104,7 @@ export class OnlineRepair {
     const request = { memberId, clusterId, committed: { index, term: stateMachine.appliedTerm } };
     const peers = new DonorSearch(this.#options, this.#dependencies, request, record.membership);
     for (const member of membership.list()) peers.add(member);
-    const candidates = await peers.probe(signal);
+    const candidates = await peers.probe(signal, flushedIndex);
     // With this little space, a download could not even take the place of the damaged files.
     const isFull = (await this.#freeBytes()) < Math.min(store.size().inUseBytes, maxReservedBytes);
     for (const { id, offer } of isFull || clock.now() < downloadAtMs ? [] : candidates)

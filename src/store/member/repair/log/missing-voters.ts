@@ -21,7 +21,7 @@ export function connectMissingVoters(
     isAsking = true;
     // The next verdict repeats a failed attempt.
     const urls = await listPeerUrls(options, dependencies, known).catch(() => []);
-    const clusters = await askPeers(urls, dependencies);
+    const clusters = await askPeers(urls, options, dependencies);
     isAsking = false;
     for (const { ID, peerURLs } of clusters.flatMap(({ members }) => members))
       if (ids.includes(ID)) transport.addPeer(ID, peerURLs);

@@ -1,18 +1,20 @@
 // Finds the identity of a member that has lost its log, by asking the other members. It keeps its
 // id, so the membership does not change. Its doubt keeps it from breaking earlier promises.
 
+import { orAborted } from "../../../../base/async/abort.ts";
 import { firstMatch } from "../../../../base/async/concurrently.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import { delay } from "../../../../io/time/delay.ts";
 import type { Member } from "../../../../wire/generated/rpc.ts";
 import { noPeerClient, unreachable } from "../../../peer/no-peers.ts";
+import { collectAnswers, type PeerTimeouts, peerTimeoutMs } from "../../../peer/peer-answers.ts";
 import type { RemoteCluster } from "../../../peer/peer-client.ts";
 import type { BootstrapState } from "../../membership/bootstrap.ts";
 import { sameUrls, sameUrlTexts } from "../../membership/same-urls.ts";
 import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 import { RepairRecord } from "../repair-record.ts";
 
-const timeoutMs = 2000;
+const minWaitMs = 2000;
 const retryMs = 500;
 /** The other members may be starting too, for example after a power cut. */
 const defaultPatienceMs = 10_000;
@@ -30,10 +32,8 @@ export async function findOwnMember(
   const ownUrls = [...options.peerUrls].sort();
   for (const endMs = clock.now() + patienceMs; ; await delay(clock, retryMs, signal)) {
     signal?.throwIfAborted();
-    // A peer that has lost its own membership can neither confirm nor deny this member's.
-    const clusters = (await askPeers(urls, dependencies)).filter(
-      ({ members }) => members.length > 0,
-    );
+    const asked = askPeers(urls, options, dependencies);
+    const clusters = await (signal ? orAborted(asked, signal) : asked);
     for (const { clusterId, members } of clusters) {
       const own =
         members.find(({ peerURLs }) => sameUrlTexts(peerURLs, ownUrls)) ??
@@ -84,8 +84,12 @@ export async function listPeerUrls(
 /** Resolves to the memberships of the peers that answer. */
 export async function askPeers(
   urls: readonly string[],
-  { peerClient = noPeerClient }: MemberDependencies,
+  timeouts: PeerTimeouts,
+  { clock, peerClient = noPeerClient }: MemberDependencies,
 ): Promise<RemoteCluster[]> {
-  const replies = urls.map((url) => peerClient.members(url, timeoutMs).catch(() => []));
-  return (await Promise.all(replies)).flat();
+  const replies = urls.map((url) => peerClient.members(url, peerTimeoutMs(timeouts)));
+  // A peer that has lost its own membership can neither confirm nor deny this member's.
+  const hasMembers = (cluster?: RemoteCluster): cluster is RemoteCluster =>
+    Boolean(cluster?.members.length);
+  return (await collectAnswers(clock, minWaitMs, replies, hasMembers)).filter(hasMembers);
 }
