@@ -21,6 +21,7 @@ export interface PeerLimits {
    * heartbeat three times per period.
    */
   readonly idleTimeoutMs: number;
+  /** Timeout for a TCP connection, which takes one round trip. It excludes the TLS handshake. */
   readonly dialTimeoutMs: number;
   /** The redial backoff starts at this delay and doubles up to `maxRedialMs`. */
   readonly minRedialMs: number;
@@ -32,7 +33,7 @@ export interface PeerLimits {
   readonly firstRedialMs: number;
   /** etcd probes every 4 s, which would cost an idle member a tenth of its CPU time. */
   readonly probeIntervalMs: number;
-  /** Timeout for the reply to a message that is sent as a POST. */
+  /** Timeout for the reply to a probe or a posted message. A large message gets longer. */
   readonly postTimeoutMs: number;
   /** How long a snapshot transfer may stall, for example on a slow disk. */
   readonly snapshotIdleTimeoutMs: number;
@@ -68,6 +69,19 @@ export const defaultPeerLimits: PeerLimits = {
   maxSnapshotBytes: 2 ** 40,
   maxSnapshotReceives: 4,
 };
+
+/** Returns the limits for a cluster whose round trips may take as long as its election timeout. */
+export function peerLimitsFor(electionTimeoutMs: number): PeerLimits {
+  // As in etcd, the additional second is for queueing at the peer.
+  const dialTimeoutMs = Math.max(1000 + electionTimeoutMs, defaultPeerLimits.dialTimeoutMs);
+  const postTimeoutMs = 5 * dialTimeoutMs;
+  return {
+    ...defaultPeerLimits,
+    dialTimeoutMs,
+    postTimeoutMs,
+    snapshotIdleTimeoutMs: Math.max(postTimeoutMs, defaultPeerLimits.snapshotIdleTimeoutMs),
+  };
+}
 
 export interface PeerContext {
   readonly identity: PeerIdentity;

@@ -13,6 +13,9 @@ import type { PeerAddress } from "./peer-url.ts";
 /** A peer closes idle connections after 5 s. */
 const idleConnections = { keepAlive: true, timeout: 4500, maxFreeSockets: 8 };
 
+/** Both ends allow this long for a TLS handshake, as in etcd. */
+export const handshakeTimeoutMs = 10_000;
+
 /** TLS options for dialing https and unixs URLs, such as `cert`, `key` and `ca`. */
 export type PeerDialTls = ConnectionOptions;
 
@@ -88,15 +91,15 @@ export class PeerDialer {
   }
 
   #limitConnectTime(request: http.ClientRequest, socket: Socket, secure: boolean): void {
-    if (request.reusedSocket || !(secure || socket.connecting)) return;
-    const timer = this.#clock.setTimer(
-      this.#timeoutMs,
-      () => request.destroy(new Error(`connection attempt timed out after ${this.#timeoutMs} ms`)),
-      { unref: true },
-    );
-    const done = (): void => timer.cancel();
-    socket.once(secure ? "secureConnect" : "connect", done);
-    socket.once("close", done);
+    if (request.reusedSocket) return;
+    const limit = (step: string, event: string, timeoutMs: number): void => {
+      const fail = () => request.destroy(new Error(`${step} timed out after ${timeoutMs} ms`));
+      const timer = this.#clock.setTimer(timeoutMs, fail, { unref: true });
+      const done = (): void => timer.cancel();
+      socket.once(event, done).once("close", done);
+    };
+    if (socket.connecting) limit("connection attempt", "connect", this.#timeoutMs);
+    if (secure) limit("TLS handshake", "secureConnect", this.#timeoutMs + handshakeTimeoutMs);
   }
 }
 

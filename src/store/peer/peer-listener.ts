@@ -26,13 +26,13 @@ import {
 } from "../../io/net/tls-accept.ts";
 import { setServerContext, trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
+import { handshakeTimeoutMs } from "./peer-dialer.ts";
 import { paths } from "./peer-protocol.ts";
 import { type PeerServer, readBody } from "./peer-server.ts";
 
 /** The limits for the body of a request outside /raft. */
 const bodyLimits = { idleTimeoutMs: 5000, maxMessageBytes: 4 << 20 };
 const maxConnections = 1024;
-const handshakeTimeoutMs = 10_000;
 /**
  * How long a rejected connection stays open, so that the peer can send a request and receive the
  * reason.

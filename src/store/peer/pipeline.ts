@@ -16,6 +16,8 @@ import { isRemovalNotice, readReply } from "./peer-request.ts";
 
 const maxPosts = 4;
 const maxQueued = 64;
+/** The kernel's buffers hide the progress of a POST, so its timeout allows for this narrow a link. */
+const minBytesPerMs = 10;
 /** The result of an attempt on a pooled connection that the peer had already closed. */
 const staleConnection = Symbol("stale connection");
 
@@ -129,8 +131,9 @@ export class Pipeline {
         },
       });
       this.#inFlight.add(request);
-      const timer = new IdleTimer(clock, limits.postTimeoutMs, () =>
-        request.destroy(new Error(`no reply within ${limits.postTimeoutMs} ms`)),
+      const timeoutMs = limits.postTimeoutMs + Math.floor(body.length / minBytesPerMs);
+      const timer = new IdleTimer(clock, timeoutMs, () =>
+        request.destroy(new Error(`no reply within ${timeoutMs} ms`)),
       );
       const settle = (failure: AttemptResult): void => {
         timer.cancel();

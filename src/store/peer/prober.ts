@@ -59,8 +59,8 @@ export class Prober {
     const startMs = clock.now();
     const request = dialer.open(address, { method: "GET", path: paths.probing, headers: {} });
     this.#request = request;
-    const timer = new IdleTimer(clock, limits.idleTimeoutMs, () =>
-      request.destroy(new Error(`no reply within ${limits.idleTimeoutMs} ms`)),
+    const timer = new IdleTimer(clock, limits.postTimeoutMs, () =>
+      request.destroy(new Error(`no reply within ${limits.postTimeoutMs} ms`)),
     );
     const settle = (failure: string | undefined): void => {
       timer.cancel();

@@ -19,6 +19,7 @@ import { PeerTls } from "../config/tls/peer-tls.ts";
 import type { MemberDependencies, TransportIdentity } from "../member/open-member.ts";
 import type { Replica } from "../member/replica/replica.ts";
 import { HttpPeerClient } from "../peer/peer-client.ts";
+import { peerLimitsFor } from "../peer/peer-context.ts";
 import { PeerDialer } from "../peer/peer-dialer.ts";
 import {
   type PeerHttpHandler,
@@ -76,11 +77,9 @@ export class PeerNetwork {
     this.#disk = disk;
     this.#log = log;
     this.#tls = tls;
-    // The dial timeout matches etcd's: one second for queueing at the peer, plus an election
-    // timeout.
     this.#dialer = new PeerDialer(
       clock,
-      1000 + config.member.electionTimeoutMs,
+      peerLimitsFor(config.member.electionTimeoutMs).dialTimeoutMs,
       tls.client,
       config.peerLocalAddress,
     );
@@ -232,11 +231,11 @@ export class PeerNetwork {
 
   #createTransport({ memberId, clusterId }: TransportIdentity): PeerTransport {
     this.#extension?.checkIdentity?.({ memberId, clusterId });
-    const { peerUrls } = this.#config.member;
+    const { peerUrls, electionTimeoutMs } = this.#config.member;
     const localAddress = this.#config.peerLocalAddress;
     const identity = { memberId, clusterId, peerUrls, serverVersion };
     const transport = new PeerTransport(
-      { identity, tls: this.#dialTls(), localAddress },
+      { identity, tls: this.#dialTls(), localAddress, limits: peerLimitsFor(electionTimeoutMs) },
       {
         clock: this.#clock,
         disk: this.#disk,

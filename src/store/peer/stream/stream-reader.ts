@@ -96,6 +96,10 @@ export class StreamReader {
       this.#countRefusedDial(request, error);
       this.#onEnded(request, "dial", error.message);
     });
+    request.once("socket", (socket) => {
+      const onProgress = (): void => this.resetIdleTimeout(clock.now());
+      socket.once("connect", onProgress).once("secureConnect", onProgress);
+    });
     request.once("response", (response) => this.#onResponse(request, response, input));
     request.end();
   }
@@ -118,11 +122,13 @@ export class StreamReader {
    * per idle timeout.
    */
   tick(nowMs: number): void {
-    const { idleTimeoutMs } = this.#link.context.limits;
+    const { idleTimeoutMs, dialTimeoutMs } = this.#link.context.limits;
+    // Each step of a dial takes up to two round trips, whereas heartbeats keep their pace at any distance.
+    const timeoutMs = this.#isReading ? idleTimeoutMs : Math.max(idleTimeoutMs, 2 * dialTimeoutMs);
     const request = this.#request;
-    if (request === undefined || nowMs - this.#lastReceivedMs < idleTimeoutMs) return;
+    if (request === undefined || nowMs - this.#lastReceivedMs < timeoutMs) return;
     const action = this.#isReading ? "read" : "dial";
-    this.#onEnded(request, action, `no data received for ${idleTimeoutMs} ms`);
+    this.#onEnded(request, action, `no data received for ${timeoutMs} ms`);
     request.destroy();
   }
 
