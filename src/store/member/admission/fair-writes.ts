@@ -160,7 +160,7 @@ export class FairWrites {
    * Call it on every tick, after `Proposals.failOlderThan`.
    */
   failOlderThan(arrivedMs: number, errorFor: (arrivedMs: number) => EtcdError): void {
-    const { clock, applier } = this.#dependencies;
+    const { clock, applier, proposals } = this.#dependencies;
     const nowMs = clock.now();
     const isOld = (write: Write) => write.arrivedMs <= arrivedMs && !write.isAnswered;
     this.#dropFinished();
@@ -169,6 +169,9 @@ export class FairWrites {
       this.#queues.remove((write) => isOld(write) || write.cancelled),
       errorFor,
     );
+    // A lost write has left the window, so it does not keep the window open until it times out.
+    const oldest = applier.isIdle && this.#tracked.find((write) => write.heldMs > 0);
+    if (oldest) this.#window.observeIdle(nowMs - oldest.proposedMs, proposals.pendingBytes);
     for (const write of this.#tracked)
       if (applier.isIdle && nowMs - write.proposedMs >= lostAfterMs) this.#release(write);
     this.#queues.forgetIdle(nowMs);

@@ -24,3 +24,15 @@ test.each([1, 5, 20])("writes that take %i times their estimate stay fast", (fac
 test.each([60, 100, 400])("the window covers a sync that has slowed to %i ms", (syncMs) => {
   for (const { sizeMs } of saturate(() => syncMs)) expect(sizeMs).toBeGreaterThan(0.7 * syncMs);
 });
+
+test.each([1200, 4000])("the window stays open at a round trip of %i ms", (roundTripMs) => {
+  for (const { sizeMs } of saturate(() => roundTripMs)) expect(sizeMs).toBeGreaterThan(500);
+});
+
+test("a wait opens the window only if the bytes in flight cannot have caused it", () => {
+  const window = new WriteWindow();
+  window.observeIdle(800, 10_000_000);
+  expect(window.sizeMs).toBe(20);
+  window.observeIdle(800, 1000);
+  expect(window.sizeMs).toBe(200);
+});

@@ -10,6 +10,10 @@
 //
 // A full window lengthens the round trips, which must not enlarge the window in turn. The round trip
 // may therefore rise only in a period with few and small writes in flight, or with the smallest window.
+//
+// These rules need many round trips to follow a link or disk that has become slow, and the queued writes
+// would time out meanwhile. So while small writes wait and the applier is idle, the window is at least a
+// quarter of their wait. That share keeps the admitted work short compared with the delay that exists anyway.
 
 import type { Proposals } from "../loop/proposals.ts";
 
@@ -18,9 +22,12 @@ const baseMs = 20;
 const lateMs = 50;
 const minGrowth = 1.25;
 const periodMs = 100;
+/** A longer round trip does not enlarge the window any further, but it does not make writes late. */
 const maxRoundTripMs = 500;
 const maxLightWrites = 256;
 const maxLightBytes = 16 * 1024;
+/** More bytes in flight may themselves be the reason for a wait. */
+const maxWaitingBytes = 256 * 1024;
 
 /** The smallest window must not depend on the round trip, which is measured again at this size. */
 export const minWindowMs = baseMs / 16;
@@ -31,7 +38,7 @@ export class WriteWindow {
   #roundTripMs: number | undefined;
   #periodStartMs = Number.NEGATIVE_INFINITY;
   #minLatencyMs = Number.POSITIVE_INFINITY;
-  #minRoundTripMs = maxRoundTripMs;
+  #minRoundTripMs = Number.POSITIVE_INFINITY;
   #wasLoaded = false;
 
   /** Records a write that was applied at `nowMs`, and the other proposals that were in flight. */
@@ -49,20 +56,26 @@ export class WriteWindow {
     if (nowMs - this.#periodStartMs >= periodMs) this.#resize(nowMs);
   }
 
+  /** Records that the applier is idle, although the oldest write in flight is `ageMs` old. */
+  observeIdle(ageMs: number, pendingBytes: number): void {
+    if (ageMs < periodMs || pendingBytes > maxWaitingBytes) return;
+    this.sizeMs = Math.max(this.sizeMs, Math.min(ageMs / 4, maxRoundTripMs));
+  }
+
   #resize(nowMs: number): void {
     const lastMs = this.#roundTripMs ?? maxRoundTripMs;
     // It rises in steps, so that one stall or election does not open the window wide.
     const ceilingMs =
       !this.#wasLoaded || this.sizeMs === minWindowMs ? 2 * lastMs + baseMs / 2 : lastMs;
     const roundTripMs = Math.min(this.#minRoundTripMs, ceilingMs);
-    const fullMs = baseMs + 2 * roundTripMs;
+    const fullMs = baseMs + 2 * Math.min(roundTripMs, maxRoundTripMs);
     const lateness = this.#minLatencyMs / (lateMs + 2 * roundTripMs);
     const factor = lateness > 1 ? 0.5 : Math.max(minGrowth, 1 / lateness);
     this.sizeMs = Math.max(minWindowMs, Math.min(fullMs, factor * this.sizeMs));
     this.#roundTripMs = roundTripMs;
     this.#periodStartMs = nowMs;
     this.#minLatencyMs = Number.POSITIVE_INFINITY;
-    this.#minRoundTripMs = maxRoundTripMs;
+    this.#minRoundTripMs = Number.POSITIVE_INFINITY;
     this.#wasLoaded = false;
   }
 }
