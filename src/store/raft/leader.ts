@@ -11,6 +11,7 @@ import {
   broadcastAppend,
   broadcastHeartbeat,
   maybeCommit,
+  repeatProbe,
   sendAppend,
 } from "./replication.ts";
 import type { Progress } from "./tracker/progress.ts";
@@ -188,8 +189,10 @@ function handleAppendAccepted(core: RaftCore, progress: Progress, index: number)
 
 function handleHeartbeatResponse(core: RaftCore, progress: Progress, message: Message): void {
   progress.recentActive = true;
+  const isProbeInFlight = progress.state === "probe" && progress.appendsPaused;
   progress.appendsPaused = false;
-  if (progress.match < core.log.lastIndex() || progress.state === "probe") {
+  if (isProbeInFlight && core.config.omitsRedundantMessages) repeatProbe(core, progress);
+  else if (progress.match < core.log.lastIndex() || progress.state === "probe") {
     sendAppend(core, progress, true);
   }
   if (core.config.readOnlyOption === "safe" && message.context.length > 0) {

@@ -75,7 +75,8 @@ export interface RaftConfig {
    * If true, the core omits two kinds of message that etcd-io/raft sends: a heartbeat to a follower
    * that has just acknowledged new entries, and the acknowledgement of an append that only raises
    * the commit index. Peers need not know about it, because Raft tolerates lost messages. A follower
-   * also lets the leader omit the heartbeats for its reads (see leader-reads.ts).
+   * also lets the leader omit the heartbeats for its reads (see leader-reads.ts), and a repeated
+   * probe carries no entries.
    */
   readonly omitsRedundantMessages?: boolean;
   /** Set this if `storage` may lack a vote or an entry that the member has acknowledged. */

@@ -245,6 +245,26 @@ describe("a group that omits redundant messages", () => {
     expect(heartbeats.map(({ to }) => to)).toEqual([3n, 2n, 3n]);
   });
 
+  it("sends a slow follower the entries of a probe only once", () => {
+    const { group } = electedGroup();
+    group.raft(1n).reportUnreachable(3n);
+    group.holdDisk(3n);
+    group.propose(1n, "a");
+    group.tickAll(5);
+    const appends = group.delivered.filter(({ to, entries }) => to === 3n && entries.length > 0);
+    expect(appends).toHaveLength(1);
+  });
+
+  it("recovers from the loss of a probe", () => {
+    const { group } = electedGroup();
+    group.raft(1n).reportUnreachable(3n);
+    group.isolate(3n);
+    group.propose(1n, "a");
+    group.heal();
+    group.tickAll(2);
+    expect(group.texts(3n)).toEqual(["a"]);
+  });
+
   it("skips no heartbeat if the election timeout is short", () => {
     const { group, count } = electedGroup(4);
     group.propose(1n, "a");

@@ -81,6 +81,20 @@ export function sendAppend(core: RaftCore, progress: Progress, sendIfEmpty: bool
 }
 
 /**
+ * Repeats an unanswered probe without its entries. The first one may only be slow, and a full copy for
+ * every heartbeat response would saturate a narrow link.
+ */
+export function repeatProbe(core: RaftCore, progress: Progress): void {
+  const previousTerm = core.log.term(progress.next - 1);
+  if (previousTerm === undefined) {
+    sendAppend(core, progress, true);
+    return;
+  }
+  sendEntries(core, progress, previousTerm, noEntries);
+  progress.appendsPaused = true;
+}
+
+/**
  * Sends backlog entries to a follower that catches up after a snapshot. Probes carry no entries
  * here. A probe is repeated at every heartbeat while the follower installs the snapshot, and the
  * duplicate entries would saturate the link.
