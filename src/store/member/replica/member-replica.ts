@@ -387,7 +387,7 @@ export class MemberReplica implements Replica {
     if (this.#services.leases.leader.stop()) this.#loop.run();
     if (this.#failure) await abdicate(this.#dependencies, this.#bridge);
     else await transferLeadership(this.#options, this.#dependencies, (id) => this.#transferTo(id));
-    if (!this.#failure) await this.#pipeline.drain.wait();
+    if (!this.#failure) await this.#pipeline.drain.wait({ hasClients: this.#ready });
     for (const tick of this.#ticks) tick.cancel();
     this.#loop.stop();
     this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);

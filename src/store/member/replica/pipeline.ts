@@ -99,7 +99,13 @@ export function createPipeline(
   dependencies.headroom.pendingBytes = () => proposals.pendingBytes + writes.waitingBytes;
   store.flushRefusal = () => flushRefusal(loop, dependencies.raw);
   const { lateReplies } = applier;
-  const drain = new ProposalDrain(options, { lateReplies, clock, loop, proposals, writes });
+  const drain = new ProposalDrain(options, {
+    ...dependencies,
+    lateReplies,
+    loop,
+    proposals,
+    writes,
+  });
   const ticker = new Ticker(options.heartbeatMs, {
     clock,
     ticksUntilWork: () => dependencies.raw.ticksUntilWork,

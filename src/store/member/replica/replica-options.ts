@@ -46,7 +46,7 @@ export interface ReplicaOptions extends ApplierOptions, FairWritesOptions, House
    * still be applied.
    */
   readonly requestTimeoutMs: number;
-  /** Longest time that a closing cluster member waits for its pending proposals. Default: 2 s. */
+  /** How long a closing member without a leader waits for its pending proposals. Default: 2 s. */
   readonly drainTimeoutMs?: number;
   /**
    * Interval between checks for a due flush. Reaching `flushChanges` or `flushBytes` makes a flush
