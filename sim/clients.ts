@@ -31,6 +31,8 @@ export interface ClientWorld {
   readonly leases: LeaseRules;
   readonly machines: readonly Machine[];
   readonly history: History;
+  readonly callTimeoutMs?: number;
+  readonly onOutcome?: (action: Action, outcome: Outcome) => void;
 }
 
 /**
@@ -52,7 +54,7 @@ export class History {
   }
 }
 
-const timeoutMs = 4000;
+const defaultTimeoutMs = 4000;
 const hopMs = 0.5;
 /** The reason of a call that was refused because its member is down. */
 const notRunning = "not running";
@@ -109,8 +111,10 @@ export class Caller {
       eventLog.note(name, () => `call ${started.id}: ${describeOutcome(outcome)}`);
       this.#noteLease(action, outcome, started.invokedMs);
       history.calls.push({ ...started, ...ended, outcome });
+      this.world.onOutcome?.(action, outcome);
       done(outcome);
     };
+    const timeoutMs = this.world.callTimeoutMs ?? defaultTimeoutMs;
     const timer = queue.schedule(timeoutMs, () => finish({ kind: "unknown", reason: "no answer" }));
     const { life } = machine;
     const answer = (outcome: Outcome): void => {
@@ -206,9 +210,9 @@ export class KvClient {
   #lastRevision = 1;
   #isStopped = false;
 
-  constructor(name: string, world: ClientWorld, random: Random) {
+  constructor(name: string, world: ClientWorld, random: Random, thinkMs?: number) {
     this.#caller = new Caller(name, world, random);
-    this.#thinkMs = random.pick([20, 60, 150]);
+    this.#thinkMs = thinkMs ?? random.pick([20, 60, 150]);
     this.#next();
   }
 

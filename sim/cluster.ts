@@ -445,7 +445,7 @@ class Cluster {
  * Returns true if the events look like the end of a lease. Each simulated lease has one key, which
  * starts with `l`.
  */
-function isLeaseEnd(events: readonly ObservedEvent[]): boolean {
+export function isLeaseEnd(events: readonly ObservedEvent[]): boolean {
   return events.length === 1 && events[0]?.type === "delete" && events[0].key.startsWith("l");
 }
 

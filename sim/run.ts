@@ -20,6 +20,7 @@ import {
 import type { EventLog } from "./event-log.ts";
 import { runRaftSeed } from "./raft/raft-world.ts";
 import { runSchedulerSeed } from "./scheduler/scheduler-world.ts";
+import { runSlowSeed } from "./slow/slow-world.ts";
 import { lastTestedSeed } from "./tested-seeds.ts";
 
 const usage = `Usage:
@@ -27,9 +28,9 @@ const usage = `Usage:
   npm run sim -- --seed N --full        run one seed and print its whole event log, including Raft messages
   npm run sim -- --seeds A..B           run seeds A to B
   npm run sim -- --hours H              run for H hours
-  npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 230 clusters, 150 schedulers, 214 client runs, 200 apps
-  npm run sim -- --release              run 5,000 Raft groups, 700 clusters, 600 schedulers, 820 client runs and 2,000 apps
-  npm run sim -- --long                 run 12,000 Raft groups, 4,000 clusters, 2,000 schedulers, 4,600 client runs, 10,000 apps and the sweep
+  npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 256 clusters, 150 schedulers, 214 client runs, 200 apps
+  npm run sim -- --release              run 5,000 Raft groups, 778 clusters, 600 schedulers, 820 client runs and 2,000 apps
+  npm run sim -- --long                 run 12,000 Raft groups, 4,780 clusters, 2,000 schedulers, 4,600 client runs, 10,000 apps and the sweep
   npm run sim -- --member N             run seed N of the single-member power failure simulation
   npm run sim -- --model [--help]       explore every state of small clusters with the model checker
 
@@ -40,6 +41,7 @@ const usage = `Usage:
   --scheduler simulate the scheduler's agents and planners on an in-memory store
   --client    run the Node client, its recipes and the adapters against simulated members
   --view      judge what etcd's client notices while one member has a fault
+  --slow      keep links, disks or processes slow, and require every call and repair to succeed
   --data      simulate an app with kept data, its deploys and its restores on a failing disk
   --sweep     inject each fault before each system call of the scripted --data scenarios. A seed
               is the number of one such case, and without seeds all cases run
@@ -55,6 +57,7 @@ const seedCounts = {
     scheduler: 150,
     client: 150,
     view: 64,
+    slow: 26,
     data: 200,
     sweep: 0,
   },
@@ -66,6 +69,7 @@ const seedCounts = {
     scheduler: 600,
     client: 500,
     view: 320,
+    slow: 78,
     data: 2000,
     sweep: 0,
   },
@@ -77,6 +81,7 @@ const seedCounts = {
     scheduler: 2000,
     client: 3000,
     view: 1600,
+    slow: 780,
     data: 10_000,
     sweep: Number.MAX_SAFE_INTEGER,
   },
@@ -97,6 +102,7 @@ const kindFlags = {
   scheduler: " --scheduler",
   client: " --client",
   view: " --view",
+  slow: " --slow",
   data: " --data",
   sweep: " --sweep",
 } as const;
@@ -140,6 +146,8 @@ async function runSeed(kind: Kind, seed: number, recordsEvents: boolean): Promis
       return await runClientSeed(seed, { recordsEvents });
     case "view":
       return await runClientViewSeed(seed, { recordsEvents });
+    case "slow":
+      return await runSlowSeed(seed, { recordsEvents });
     case "data":
       return await runDataSeed(seed, { recordsEvents });
     case "sweep":
@@ -245,6 +253,7 @@ function readOptions() {
       scheduler: { type: "boolean", default: false },
       client: { type: "boolean", default: false },
       view: { type: "boolean", default: false },
+      slow: { type: "boolean", default: false },
       data: { type: "boolean", default: false },
       sweep: { type: "boolean", default: false },
       repair: { type: "boolean", default: false },
@@ -306,11 +315,12 @@ async function main(): Promise<number> {
 }
 
 function kindOf(values: ReturnType<typeof readOptions>): Kind {
-  const { raft, repair, scheduler, client, view, data, sweep } = values;
+  const { raft, repair, scheduler, client, view, slow, data, sweep } = values;
   if (sweep) return "sweep";
   if (data) return "data";
   if (raft) return repair ? "raftRepair" : "raft";
   if (client) return "client";
+  if (slow) return "slow";
   if (view) return "view";
   if (scheduler) return "scheduler";
   return repair ? "repair" : "cluster";

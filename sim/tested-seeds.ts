@@ -10,6 +10,7 @@ export const lastTestedSeed = {
   scheduler: 12,
   client: 16,
   view: 16,
+  slow: 13,
   data: 30,
   sweep: 0,
 } as const;

@@ -73,7 +73,10 @@ export class WatchClient {
       if (current && isAlive && !this.#random.chance(0.01)) return;
       if (current && isAlive) current.watcher?.cancel();
       this.#connection = undefined;
-      const running = machines.filter(({ replica, isPaused }) => replica && !isPaused);
+      const hasChoice = machines.length > 1;
+      const running = machines.filter(
+        ({ replica, isPaused }) => replica && !(isPaused && hasChoice),
+      );
       if (running.length === 0) return;
       const machine = this.#random.pick(running);
       this.#world.eventLog.note(

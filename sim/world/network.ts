@@ -4,6 +4,7 @@
 
 import type { Random } from "../../src/base/random.ts";
 import type { EventQueue } from "./event-queue.ts";
+import type { Payload, SlowLinks } from "./slow-links.ts";
 
 /** The current quality of all links. */
 export interface NetworkConditions {
@@ -30,6 +31,8 @@ const straggleMs = 1500;
 
 export class Network<Id, Packet> {
   conditions: NetworkConditions = healthyNetwork;
+  /** If set, it determines all delays instead of `conditions`, and no packet is lost. */
+  links: SlowLinks | undefined;
   readonly #queue: EventQueue;
   readonly #random: Random;
   readonly #receivers = new Map<Id, (packet: Packet) => void>();
@@ -74,8 +77,13 @@ export class Network<Id, Packet> {
   }
 
   /** Sends a packet. It is dropped if no receiver is attached when it arrives. */
-  send(from: Id, to: Id, packet: Packet, isRepeatable = true): Sent {
+  send(from: Id, to: Id, packet: Packet, isRepeatable = true, payload?: Payload): Sent {
     if (this.isCut(from, to)) return "cut";
+    if (this.links) {
+      const delayMs = this.links.transmit(String(from), String(to), payload);
+      this.#queue.schedule(delayMs, () => this.#receivers.get(to)?.(packet));
+      return "sent";
+    }
     const random = this.#random;
     const { loss, duplicate } = this.conditions;
     if (loss > 0 && random.chance(loss)) return "lost";

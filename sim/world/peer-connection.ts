@@ -14,7 +14,7 @@ interface Endpoint {
 
 interface ConnectionWorld {
   readonly queue: EventQueue;
-  readonly network: Pick<Network<string, never>, "isCut" | "delayMs">;
+  readonly network: Pick<Network<string, never>, "isCut" | "delayMs" | "links">;
 }
 
 const pollMs = 100;
@@ -40,7 +40,11 @@ export class PeerConnection {
   async download(
     serve: (closed: AbortSignal) => Promise<DatabaseOffer> | undefined,
   ): Promise<DatabaseOffer> {
+    const { links } = this.#world.network;
+    const ends = [this.#client.name, this.#server.name] as const;
+    if (links) await this.#wait(links.handshakeMs(...ends) + links.roundTripMs(...ends) / 2);
     const offer = await this.#call(async () => serve(this.#closed.signal));
+    if (links) await this.#wait(links.roundTripMs(...ends) / 2);
     if (offer === undefined) throw this.#resetError();
     return { ...offer, chunks: this.#receive(offer.chunks[Symbol.asyncIterator]()) };
   }
@@ -52,8 +56,18 @@ export class PeerConnection {
       const next = await this.#call(() => chunks.next().catch(() => undefined));
       if (next === undefined) throw this.#resetError();
       if (next.done) return;
-      yield Buffer.from(next.value);
+      const chunk = Buffer.from(next.value);
+      const bytesPerMs = this.#world.network.links?.bytesPerMs(
+        this.#server.name,
+        this.#client.name,
+      );
+      if (bytesPerMs) await this.#wait(chunk.length / bytesPerMs);
+      yield chunk;
     }
+  }
+
+  #wait(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#send(this.#client, resolve, delayMs));
   }
 
   #call<Result>(action: () => Promise<Result>): Promise<Result> {

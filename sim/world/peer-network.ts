@@ -5,6 +5,7 @@ import { Random } from "../../src/base/random.ts";
 import { Status, StatusError } from "../../src/base/status.ts";
 import type { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import type { MemberReplica } from "../../src/store/member/replica/member-replica.ts";
+import { messageSize } from "../../src/store/peer/message-codec.ts";
 import type { PeerClient } from "../../src/store/peer/peer-client.ts";
 import type {
   DatabaseOffer,
@@ -20,6 +21,7 @@ import type { EventQueue } from "./event-queue.ts";
 import { Network } from "./network.ts";
 import { PeerConnection } from "./peer-connection.ts";
 import type { ProcessLife } from "./process-life.ts";
+import type { Payload } from "./slow-links.ts";
 
 /** The parts of a machine that the network needs. */
 export interface NetworkedMachine {
@@ -128,11 +130,11 @@ export class PeerNetwork {
    * Sends a packet, which is a callback that runs in the receiver's process. As with TCP, a packet
    * that was sent to a live process never reaches its successor.
    */
-  send(from: string, to: string, packet: Packet, isRepeatable = true) {
+  send(from: string, to: string, packet: Packet, isRepeatable = true, payload?: Payload) {
     const life = this.#machines.get(to)?.life;
     const connected = life?.isOver ? undefined : life;
     const deliver: Packet = (machine) => (connected ?? machine.life).deliver(() => packet(machine));
-    return this.network.send(from, to, deliver, isRepeatable);
+    return this.network.send(from, to, deliver, isRepeatable, payload);
   }
 
   /**
@@ -184,17 +186,26 @@ export class PeerNetwork {
         this.queue.schedule(1, () => fail(unavailable(`${url} refuses connections`)));
         return;
       }
-      this.send(machine.name, target.name, ({ replica }) => {
+      const { links } = this.network;
+      const deadlineMs = this.queue.nowMs + timeoutMs;
+      const request: Packet = ({ replica }) => {
         if (replica === undefined) return;
         const answer = (action: () => void) =>
-          this.network.send(target.name, machine.name, () => end(action));
+          this.network.send(target.name, machine.name, () => {
+            // A request that times out closes its connection.
+            if (this.queue.nowMs < deadlineMs) links?.release(machine.name, target.name);
+            end(action);
+          });
         Promise.resolve()
           .then(() => handle(replica))
           .then(
             (value) => answer(() => resolve(value)),
             (error: unknown) => answer(() => reject(error)),
           );
-      });
+      };
+      const send = () => this.send(machine.name, target.name, request);
+      if (links) this.queue.schedule(links.acquire(machine.name, target.name), send);
+      else send();
     });
   }
 }
@@ -218,6 +229,10 @@ export class SimulatedTransport implements Transport {
     this.#life = machine.life;
     this.memberId = memberId;
     this.#falseAlarmRandom = new Random(memberId);
+  }
+
+  get isOpen(): boolean {
+    return this.#handler !== undefined && !this.#life.isOver;
   }
 
   start(handler: TransportHandler): void {
@@ -280,7 +295,8 @@ export class SimulatedTransport implements Transport {
       // Never duplicate a plain proposal. It would be applied twice, and a real connection does
       // not duplicate data.
       const isRepeatable = message.type !== MessageType.prop;
-      const fate = this.#world.send(this.#machine.name, peer, receive, isRepeatable);
+      const payload = this.#world.network.links && payloadOf(message);
+      const fate = this.#world.send(this.#machine.name, peer, receive, isRepeatable, payload);
       this.#world.onMessage(message, fate);
       if (fate !== "sent" && this.#world.random.chance(0.5)) this.#unreachable(message.to);
     }
@@ -339,7 +355,7 @@ export class SimulatedTransport implements Transport {
     const peer = this.#peers.get(message.to);
     if (peer === undefined || this.#world.random.chance(0.3)) return Promise.resolve(false);
     return new Promise<boolean | "declined">((resolve) => {
-      this.#world.queue.schedule(snapshotTimeoutMs, () => this.#life.deliver(() => resolve(false)));
+      this.#onTransferLost(peer, () => this.#life.deliver(() => resolve(false)));
       const fate = this.#world.send(this.#machine.name, peer, async (to) => {
         const outcome = await this.#world.transportOf(to.name)?.receiveInvitation(message);
         const answer = () => this.#life.deliver(() => resolve(outcome ?? false));
@@ -364,29 +380,42 @@ export class SimulatedTransport implements Transport {
 
   sendSnapshot(message: Message, file: SnapshotFile): void {
     const peer = this.#peers.get(message.to);
-    const { queue, random } = this.#world;
+    const { queue, random, network } = this.#world;
     let isDone = false;
     const done = (ok: boolean) => {
       if (isDone) return;
       isDone = true;
       this.#life.deliver(() => this.#handler?.onSnapshotSent(message.to, ok));
     };
-    queue.schedule(snapshotTimeoutMs, () => done(false));
-    if (peer === undefined || random.chance(0.05)) return;
+    this.#onTransferLost(peer, () => done(false));
+    if (peer === undefined || (!network.links && random.chance(0.05))) return;
     const bytes = Buffer.from(this.#machine.disk.bytesOf(file.path));
     const transfer = () => this.#transfer(message, peer, bytes, done);
     queue.schedule(random.pick(snapshotTransferMs), () => this.#life.deliver(transfer));
   }
 
+  /** On slow links, a transfer may take any time, and fails only if its receiver stops. */
+  #onTransferLost(peer: string | undefined, fail: () => void): void {
+    const { queue, network } = this.#world;
+    const receiver = this.#world.transportOf(peer ?? "");
+    const check = (): void => {
+      if (network.links && receiver?.isOpen) queue.schedule(snapshotTimeoutMs, check);
+      else fail();
+    };
+    queue.schedule(snapshotTimeoutMs, check);
+  }
+
   #transfer(message: Message, peer: string, bytes: Buffer, done: (ok: boolean) => void): void {
-    const fate = this.#world.send(this.#machine.name, peer, (to) => {
+    const receive: Packet = (to) => {
       this.#world
         .transportOf(to.name)
         ?.receiveSnapshot(message, bytes)
         .then((ok) => {
           this.#world.send(to.name, this.#machine.name, () => done(ok));
         });
-    });
+    };
+    const payload = { connection: "transfer", bytes: bytes.length } as const;
+    const fate = this.#world.send(this.#machine.name, peer, receive, true, payload);
     this.#world.onMessage(message, fate);
   }
 
@@ -437,6 +466,11 @@ export class SimulatedTransport implements Transport {
     this.#activeSinceMs.delete(id);
     this.#world.queue.schedule(0, () => this.#life.deliver(() => this.#handler?.onUnreachable(id)));
   }
+}
+
+function payloadOf(message: Message): Payload {
+  const connection = message.type === MessageType.app ? "appends" : "messages";
+  return { connection, bytes: messageSize(message) };
 }
 
 function unavailable(text: string): StatusError {
