@@ -94,7 +94,6 @@ class FakeMember {
       leadership: leadership as unknown as LeaderTracker,
       metrics: new MemberMetrics(),
       calls: peerCallsOver(noPeerClient),
-      diskMonitor: { recentStallMs: 0 },
       replica: { ...this.replica, fullDisk, appliedIndex: 0 },
       raw: { term: 3, role: "leader", commit: 0, committedAfter: () => [] },
       witness: { notify: async () => true } as RenewalWitness,

@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
-import { EtcdErrors } from "../../../wire/errors.ts";
 import { type Lessor, RenewResult } from "../../lease/lessor.ts";
 import { noPeerClient } from "../../peer/no-peers.ts";
 import { peerCallsOver } from "../cluster/peer-calls.ts";
@@ -30,7 +29,6 @@ function open(clock: ManualClock, dependencies: Partial<LeaseCallsDependencies> 
     } as unknown as LeaderTracker,
     metrics: new MemberMetrics(),
     calls: peerCallsOver(noPeerClient),
-    diskMonitor: { recentStallMs: 0 },
     replica: {
       appliedIndex: 0,
       propose: () => {},
@@ -44,20 +42,20 @@ function open(clock: ManualClock, dependencies: Partial<LeaseCallsDependencies> 
   });
 }
 
-test("a leader without a quorum fails lease calls long before the request timeout", async () => {
+test("a leader neither answers nor fails lease calls while it waits for a quorum", async () => {
   const clock = new ManualClock();
   const calls = open(clock);
   const outcomes: string[] = [];
   for (const asked of [calls.renew(1n), calls.times(1n, false)]) {
-    void asked.catch((error: Error) => outcomes.push(error.message));
+    void asked.then(
+      () => outcomes.push("answered"),
+      (error: Error) => outcomes.push(error.message),
+    );
   }
   await new Promise((resolve) => setImmediate(resolve));
-  clock.advance(1999);
+  clock.advance(6999);
   await new Promise((resolve) => setImmediate(resolve));
   expect(outcomes).toEqual([]);
-  clock.advance(1);
-  await new Promise((resolve) => setImmediate(resolve));
-  expect(outcomes).toEqual([EtcdErrors.timeout.message, EtcdErrors.timeout.message]);
 });
 
 test("retries a renewal on the new leader when the old one hangs", async () => {
@@ -92,7 +90,6 @@ test("a leader with a slow disk waits longer for a renewal to be logged", async 
   const propose = (_: unknown, proposer: Proposer) =>
     logged.then(() => proposer.reply(new Uint8Array(), 0, 0));
   const calls = open(clock, {
-    diskMonitor: { recentStallMs: 1500 },
     lessor: {
       isPrimary: true,
       renew: () => RenewResult.needsCheckpoint,

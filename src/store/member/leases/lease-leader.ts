@@ -3,7 +3,6 @@
 // them. lease/lease-deadline.ts explains why both are safe.
 
 import { emptyBytes } from "../../../base/bytes.ts";
-import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { type LeaseTimes, RenewResult } from "../../lease/lessor.ts";
@@ -18,15 +17,11 @@ export interface LeaseLeaderDependencies extends RenewalLogDependencies {
   readonly metrics: MemberMetrics;
   readonly witness: RenewalWitness;
   readonly store: Pick<Store, "openTxn" | "whenTxnEnded" | "unapplied">;
-  readonly diskMonitor: Pick<DiskMonitor, "recentStallMs">;
   readonly replica: RenewalLogDependencies["replica"] &
     Pick<Replication, "readIndexAsync" | "canReadNow"> & {
       readonly fullDisk: string | undefined;
     };
-  /**
-   * How long to wait for a quorum to confirm this leader. After that it may have been replaced, so
-   * the request fails and the client can try another member.
-   */
+  /** The longest wait for a new leader to establish its term, or to settle the earlier ones. */
   readonly confirmMs: number;
 }
 
@@ -70,7 +65,7 @@ export class LeaseLeader {
 
   async times(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
     const { lessor, store, clock, replica, confirmMs } = this.#dependencies;
-    await this.#withQuorumTimeout(replica.readIndexAsync());
+    await replica.readIndexAsync();
     // Until the earlier terms are settled, a short lease reports its full TTL.
     await this.#waitWhile(
       () => lessor.unsettledTerms !== undefined && !replica.fullDisk,
@@ -90,10 +85,13 @@ export class LeaseLeader {
    * defers the renewals that a slow log would hold up.
    */
   async renew(ids: readonly bigint[], waitsForLog: boolean): Promise<number[]> {
-    const { lessor, clock, metrics, replica, store, raw } = this.#dependencies;
+    const { lessor, clock, metrics, replica, store, raw, confirmMs } = this.#dependencies;
     if (store.unapplied) throw store.unapplied.error;
     const { term } = raw;
-    if (!lessor.isPrimary) await this.#withQuorumTimeout(replica.readIndexAsync());
+    // The read ends a round trip after the promotion, and an overdue lease's grace is short.
+    const isNew = () => !lessor.isPrimary && raw.role === "leader" && !this.#isStopping;
+    if (!lessor.isPrimary)
+      await Promise.race([replica.readIndexAsync(), this.#waitWhile(isNew, confirmMs)]);
     this.#checkLeads(term);
     const nowMs = clock.now();
     const attempts = ids.map((id) => ({ id, result: lessor.renew(id, nowMs) }));
@@ -126,11 +124,11 @@ export class LeaseLeader {
     const ids = new Set<bigint>();
     for (const { id, result } of attempts) if (result === RenewResult.needsCheckpoint) ids.add(id);
     if (ids.size === 0) {
-      await this.#withQuorumTimeout(replica.readIndexAsync());
+      await replica.readIndexAsync();
       return "applied";
     }
     try {
-      return (await this.#withQuorumTimeout(this.#log.append([...ids]))) ? "applied" : "committed";
+      return (await this.#log.append([...ids])) ? "applied" : "committed";
     } catch (error) {
       // A full disk must not cost the clients of a single member their leases, even without a reserve.
       if (!replica.canReadNow() || replica.fullDisk === undefined || this.#isStopping) throw error;
@@ -175,24 +173,6 @@ export class LeaseLeader {
     return new Promise((resolve, reject) => {
       const timer = this.#dependencies.clock.setTimer(slowLogMs, () => resolve(undefined));
       work.then(resolve, reject).finally(() => timer.cancel());
-    });
-  }
-
-  /**
-   * Waits at most `confirmMs` for an operation that needs a quorum. A leader that was replaced
-   * without noticing must not promise time that the new leader will not honor. If a slow disk or the
-   * applier explains the delay, only the operation's own timeout applies, because no member would be
-   * faster.
-   */
-  #withQuorumTimeout<T>(round: Promise<T>): Promise<T> {
-    const { clock, replica, confirmMs, diskMonitor, raw } = this.#dependencies;
-    if (replica.canReadNow()) return round;
-    return new Promise((resolve, reject) => {
-      const timer = clock.setTimer(confirmMs, () => {
-        const isExplained = diskMonitor.recentStallMs > 0 || replica.appliedIndex < raw.commit;
-        if (!isExplained) reject(toStatusError(EtcdErrors.timeout));
-      });
-      round.then(resolve, reject).finally(() => timer.cancel());
     });
   }
 }

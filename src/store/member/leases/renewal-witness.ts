@@ -26,7 +26,9 @@
 // etcd and earlier releases answer neither request. If no quorum remains, renewals wait for the log,
 // and a successor spends the reserves.
 
+import { repeat } from "../../../base/async/repeat.ts";
 import type { Clock } from "../../../io/time/clock.ts";
+import { waitAtMost } from "../../../io/time/delay.ts";
 import type { WitnessRequest } from "../../../wire/lease-messages.ts";
 import { maxShortTtl } from "../../lease/lease-deadline.ts";
 import type { TermRange } from "../../lease/lease-pledge.ts";
@@ -50,7 +52,16 @@ export const WitnessAnswer = { no: 0, yes: 1, yesAsLeader: 2 } as const;
 
 const doubtMs = maxShortTtl * 1000;
 /** A voter with this many unanswered requests gets no more, and counts as having refused. */
-const maxRequestsPerVoter = 4;
+const maxRequestsPerVoter = 16;
+/** These times are multiples of `timeoutMs`, which must cover one round trip. */
+const timeouts = {
+  /** The next round of notices waits this long for the one in flight. */
+  overlap: 0.25,
+  /** A notice may need a new connection, with its handshakes. */
+  notice: 4,
+  /** Expiry waits for an inquiry, and one that times out only restarts the TTLs. */
+  inquiry: 1,
+} as const;
 
 export class RenewalWitness {
   readonly #timeoutMs: number;
@@ -62,7 +73,7 @@ export class RenewalWitness {
   #record: WitnessRecord | undefined;
   #round: Promise<unknown> = Promise.resolve();
   #nextRound: Promise<boolean> | undefined;
-  #isRoundInFlight = false;
+  #roundsInFlight = 0;
 
   constructor(options: { readonly timeoutMs: number }, dependencies: RenewalWitnessDependencies) {
     const { raw, clock } = dependencies;
@@ -77,7 +88,7 @@ export class RenewalWitness {
 
   /** True while a notice is in flight, or a renewal that this member answered from memory may still run. */
   get hasOwnRenewals(): boolean {
-    if (this.#nextRound || this.#isRoundInFlight) return true;
+    if (this.#nextRound || this.#roundsInFlight > 0) return true;
     return this.#dependencies.clock.now() < this.#led.untilMs;
   }
 
@@ -123,14 +134,15 @@ export class RenewalWitness {
 
   /**
    * Resolves to whether a quorum has accepted a notice that was sent after this call. Calls during
-   * one round share the next.
+   * one round share the next, which overlaps it on a slow link.
    */
   notify(): Promise<boolean> {
     this.#nextRound ??= this.#round.then(() => {
       this.#nextRound = undefined;
-      return this.#sendNotice();
+      const round = this.#sendNotice();
+      this.#round = waitAtMost(this.#dependencies.clock, timeouts.overlap * this.#timeoutMs, round);
+      return round;
     });
-    this.#round = this.#nextRound;
     return this.#nextRound;
   }
 
@@ -142,9 +154,9 @@ export class RenewalWitness {
   async #sendNotice(): Promise<boolean> {
     const { raw, clock } = this.#dependencies;
     const terms = { firstTerm: this.#led.term, lastTerm: this.#led.term };
-    this.#isRoundInFlight = true;
+    this.#roundsInFlight++;
     const hasQuorum = await new Promise((resolve) => this.#poll("notice", terms, resolve));
-    this.#isRoundInFlight = false;
+    this.#roundsInFlight--;
     if (!hasQuorum || this.answer({ kind: "notice", to: raw.id, ...terms }) !== WitnessAnswer.yes)
       return false;
     this.#led.untilMs = clock.now() + doubtMs;
@@ -172,18 +184,28 @@ export class RenewalWitness {
     const votes = new Map<bigint, boolean>();
     let isDecided = false;
     const count = (from: bigint, answer: number) => {
-      if (isDecided) return;
+      if (isDecided || votes.has(from)) return;
       votes.set(from, answer === WitnessAnswer.yes);
       const hasQuorum = votes.get(id) && jointVote(voters, votersOutgoing, votes) === "won";
       const isAgreed = hasQuorum || answer === WitnessAnswer.yesAsLeader;
       isDecided = isAgreed || votes.size === asked.size;
-      if (isDecided) onResult(isAgreed);
+      if (!isDecided) return;
+      copies?.cancel();
+      onResult(isAgreed);
     };
-    for (const to of asked) {
+    const ask = (to: bigint) => {
       const request = { kind, to, firstTerm, lastTerm };
       if (to === id) count(to, kind === "notice" ? WitnessAnswer.yes : this.answer(request));
       else void this.#ask(request).then((answer) => count(to, answer));
-    }
+    };
+    // A short partition may have cost a notice its connection. The first answer to any copy counts.
+    const askAgain = () => {
+      for (const to of asked)
+        if (!votes.has(to) && this.#unanswered.get(to) !== maxRequestsPerVoter) ask(to);
+    };
+    const { clock } = this.#dependencies;
+    const copies = kind === "notice" ? repeat(clock, this.#timeoutMs, askAgain) : undefined;
+    for (const to of asked) ask(to);
   }
 
   async #ask(request: WitnessRequest): Promise<number> {
@@ -193,7 +215,8 @@ export class RenewalWitness {
     if (unanswered === maxRequestsPerVoter) return WitnessAnswer.no;
     this.#unanswered.set(to, unanswered + 1);
     const urls = membership.get(to)?.peerURLs ?? [];
-    const reply = await calls.sendLeaseMessage(urls, request, this.#timeoutMs).catch(() => []);
+    const timeoutMs = timeouts[request.kind] * this.#timeoutMs;
+    const reply = await calls.sendLeaseMessage(urls, request, timeoutMs).catch(() => []);
     const left = (this.#unanswered.get(to) as number) - 1;
     if (left > 0) this.#unanswered.set(to, left);
     else this.#unanswered.delete(to);
