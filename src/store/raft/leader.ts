@@ -183,6 +183,7 @@ function handleAppendAccepted(core: RaftCore, progress: Progress, index: number)
     while (sendAppend(core, progress, false));
   }
   if (progress.id === core.leadTransferee && progress.match === core.log.lastIndex()) {
+    if (hasAdvanced && core.config.extendsTransfers) core.electionElapsed = 0;
     sendTimeoutNow(core);
   }
 }

@@ -79,6 +79,12 @@ export interface RaftConfig {
    * probe carries no entries.
    */
   readonly omitsRedundantMessages?: boolean;
+  /**
+   * If true, a leadership transfer gets another election timeout once its target has caught up. On a
+   * slow link, the leader would otherwise append entries again before the target's vote requests arrive,
+   * and the target would lose. This postpones a quorum check, so lease-based reads must not use it.
+   */
+  readonly extendsTransfers?: boolean;
   /** Set this if `storage` may lack a vote or an entry that the member has acknowledged. */
   readonly doubt?: LogDoubt | undefined;
   /**
@@ -138,6 +144,7 @@ export function completeConfig(config: RaftConfig): CompleteConfig {
     stepDownOnRemoval: config.stepDownOnRemoval ?? false,
     voteRequestsBeforeDisk: config.voteRequestsBeforeDisk ?? false,
     omitsRedundantMessages: config.omitsRedundantMessages ?? false,
+    extendsTransfers: config.extendsTransfers ?? false,
     doubt: config.doubt,
     absences: config.absences,
     absentVoterTicks: config.absentVoterTicks ?? Number.POSITIVE_INFINITY,

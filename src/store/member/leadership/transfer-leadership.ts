@@ -27,8 +27,8 @@ const maxAbdicationMs = 250;
 
 /**
  * Transfers leadership to the connected voter with the longest log. Resolves when another member
- * leads or after one election timeout. Resolves immediately on a follower, or if no other voter is
- * connected.
+ * leads, when the core gives the transfer up, or when the election has taken an election timeout.
+ * Resolves immediately on a follower, or if no other voter is connected.
  */
 export async function transferLeadership(
   { electionTimeoutMs }: { readonly electionTimeoutMs: number },
@@ -38,10 +38,9 @@ export async function transferLeadership(
   const best = successorOf(raw, transport.health());
   if (best === undefined) return;
   transferTo(best);
-  const deadlineMs = clock.now() + electionTimeoutMs;
-  // Until the new leader is known, other members may still forward proposals here.
-  const isSuccessorKnown = () => raw.role !== "leader" && raw.leader !== 0n;
-  while (!isSuccessorKnown() && clock.now() < deadlineMs) await delay(clock, pollIntervalMs);
+  await waitWhile(clock, () => raw.leadTransferee !== 0n, 2 * electionTimeoutMs);
+  // The successor may need this member's vote, and other members may still forward proposals here.
+  await waitWhile(clock, () => raw.leader === 0n, electionTimeoutMs);
   await delay(clock, lingerMs);
 }
 
@@ -69,10 +68,14 @@ export async function abdicate(
   };
   await delay(clock, appendsInFlightMs);
   transport.send([makeMessage(MessageType.timeoutNow, best, raw.id, raw.term)]);
-  const deadlineMs = clock.now() + maxAbdicationMs;
-  while (leader === 0n && clock.now() < deadlineMs) await delay(clock, pollIntervalMs);
+  await waitWhile(clock, () => leader === 0n, maxAbdicationMs);
   await delay(clock, lingerMs);
   bridge.divert = undefined;
+}
+
+async function waitWhile(clock: Clock, isPending: () => boolean, maxMs: number): Promise<void> {
+  const endMs = clock.now() + maxMs;
+  while (isPending() && clock.now() < endMs) await delay(clock, pollIntervalMs);
 }
 
 function successorOf(

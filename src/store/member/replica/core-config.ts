@@ -58,6 +58,7 @@ export function coreConfig(
     readOnlyOption: options.readsByLease === true ? "leaseBased" : "safe",
     stepDownOnRemoval: true,
     omitsRedundantMessages: true,
+    extendsTransfers: options.readsByLease !== true,
     random: random ?? new Random(memberId ^ BigInt(Math.floor(clock.wallNow() * 1000))),
     trace,
     onDiscard(cause, range) {
