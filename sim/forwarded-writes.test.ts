@@ -150,6 +150,16 @@ describe("after a leader change", () => {
     await expectApplied(writes, 300);
   });
 
+  it("writes do not wait for the election timeout if the first pre-votes are ignored", async () => {
+    const { cluster, leader, follower, intercept, heal, pipeline, expectApplied } = await start();
+    intercept(({ type }) => type === MessageType.preVote);
+    leader.crash(false);
+    const writes = await pipeline(follower, 3);
+    await cluster.pass(200);
+    heal();
+    await expectApplied(writes, 200);
+  });
+
   it("a cancelled write is not repeated", async () => {
     const { leader, follower, pipeline, expectApplied } = await start();
     leader.crash(false);

@@ -9,6 +9,8 @@ import { assertWhole, flush, readRepairs, revealDamage } from "../support/repair
 import { Seeded } from "../support/seeded.mjs";
 import { electionFlags, measureStretch } from "../support/stretch.ts";
 
+/** A follower waits at least this long before it suspects a leader that is only silent. */
+const electionMs = 50_000;
 const random = new Seeded(1);
 
 let cluster;
@@ -34,11 +36,16 @@ test("a member repairs a damaged file from its peers, without an operator", asyn
   });
 });
 
-test("after a kill of the leader, writes resume and none is lost", async () => {
+test("after a kill of the leader, writes resume without an election timeout, and none is lost", async () => {
   const leader = await cluster.leader();
+  // The first election would have taken a random part of this timeout.
+  for (const member of cluster.running.filter((one) => one !== leader)) {
+    await member.kill();
+    await member.start({ args: [`--election-timeout=${electionMs}`] });
+  }
   await underLoad(async (moreWrites) => {
     await leader.kill();
-    expect(await cluster.leader()).not.toBe(leader);
+    expect(await cluster.leader(electionMs / 2)).not.toBe(leader);
     await moreWrites();
     await leader.start();
   });

@@ -2,8 +2,8 @@
 // unit tests of the store's deterministic core. Each entry is the start of a test file's path.
 
 const promises = {
-  "A member repairs itself, and a cluster survives a kill of its leader": ["test/readme/cluster."],
-  "A failover does not wait for the election timeout": [
+  "A member repairs itself, and a cluster fails over at once": [
+    "test/readme/cluster.",
     "src/store/member/leadership/fast-failover.",
   ],
   "The tour starts Portal, writes, watches and deploys": ["test/readme/tour.", "test/start."],

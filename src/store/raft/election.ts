@@ -47,14 +47,25 @@ export function maySupport(core: RaftCore, id: bigint, index: number, term: numb
 
 /** Requests a vote from every voter. The member's own vote is counted only once it is durable. */
 export function campaign(core: RaftCore, kind: ElectionKind): void {
-  const isPreVote = kind === "preElection";
-  if (isPreVote) core.becomePreCandidate();
+  if (kind === "preElection") core.becomePreCandidate();
   else core.becomeCandidate();
+  requestVotes(core, kind, core.tracker.voters);
+}
+
+/** Asks the peers that have not answered a pre-vote again. The answers so far still count. */
+export function repeatPreVote(core: RaftCore): void {
+  if (core.role !== "preCandidate") return;
+  const peers = core.tracker.awaitedVoters().filter((id) => id !== core.id);
+  requestVotes(core, "preElection", peers);
+}
+
+function requestVotes(core: RaftCore, kind: ElectionKind, voters: readonly bigint[]): void {
+  const isPreVote = kind === "preElection";
   // A pre-vote is requested for the next term, without incrementing the current one.
   const term = isPreVote ? core.term + 1 : core.term;
   const lastIndex = core.log.lastIndex();
   const lastTerm = core.log.lastTerm();
-  for (const id of core.tracker.voters) {
+  for (const id of voters) {
     if (id === core.id) {
       const type = isPreVote ? MessageType.preVoteResp : MessageType.voteResp;
       core.send(makeMessage(type, id, core.id, term));

@@ -19,6 +19,7 @@ import {
 } from "./confchange/conf-change.ts";
 import type { LogDoubt } from "./doubt/doubt.ts";
 import { beginDoubt, stepDoubt } from "./doubt/step-doubt.ts";
+import { repeatPreVote } from "./election.ts";
 import { propose } from "./leader.ts";
 import { isLocalMessage, isLocalThread, isResponse, makeMessage } from "./make-message.ts";
 import { type ConfState, type Message, MessageType } from "./message.ts";
@@ -177,6 +178,20 @@ export class RawNode {
 
   campaign(): void {
     startCampaign(this.#core);
+  }
+
+  get usesPreVote(): boolean {
+    return this.#core.config.preVote;
+  }
+
+  /** The voters that have not answered this member's campaign. */
+  get awaitedVoters(): readonly bigint[] {
+    return this.#core.tracker.awaitedVoters();
+  }
+
+  /** Repeats a pre-candidate's open requests. Unlike `campaign`, it keeps the answers so far. */
+  repeatPreVote(): void {
+    repeatPreVote(this.#core);
   }
 
   /**

@@ -11,6 +11,7 @@ function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {
     leader,
     role: "follower",
     term: 4,
+    campaignDelayTicks: 0,
     confState: { voters },
     campaigns: [] as number[],
     forgetLeader() {
@@ -21,7 +22,9 @@ function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {
     },
   };
   const raw = core as unknown as RawNode;
-  const onGone = (id: bigint) => failOverFrom(id, { memberId, clock, raw, onWork: () => {} });
+  const loop = { withCore: (action: (raw: RawNode) => void) => action(raw) };
+  const onGone = (id: bigint) =>
+    failOverFrom(id, { memberId, clock, loop, reports: { voters: [] } });
   return { clock, core, onGone };
 }
 

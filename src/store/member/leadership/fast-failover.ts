@@ -10,9 +10,15 @@
 // 2. Each follower forgets the leader. This matters because a member that has recently heard from a
 //    leader ignores vote requests (CheckQuorum).
 // 3. After `firstCampaignDelayMs`, the remaining voters campaign in the order of their ids,
-//    `campaignIntervalMs` apart. A voter skips its campaign if it has learned of a leader, seen a
-//    new term or become a candidate by then. If the first voter's log is behind, it loses and the
-//    next one tries. A voter whose disk has just stalled leaves the election to the others.
+//    `campaignIntervalMs` apart. A voter whose disk has just stalled leaves the election to the others.
+// 4. Each voter repeats its pre-vote until it knows a leader, because a member that notices the exit
+//    late ignores the first one. The answers so far still count. The interval grows to `maxBackoffMs`,
+//    so a cluster without a quorum stays quiet.
+// 5. A new term means that an election is in progress, and no voter campaigns against it. Only a candidate
+//    can tell when the voting is over. It then allows as much time again for a winner to appear. If
+//    none does, the vote was split, and the candidates return to step 3 with that time between them.
+//
+// Without PreVote, a voter campaigns only once, because each further campaign would start a new term.
 //
 // Invariant: the signal affects only when an election starts, never who may win it. Forgetting the
 // leader changes neither the term nor the vote, and the campaign follows the normal Raft rules. A
@@ -32,13 +38,14 @@
 
 import type { Clock } from "../../../io/time/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import type { PeerReports } from "../service/peer-reports.ts";
 
 export interface FastFailoverDependencies {
   readonly memberId: bigint;
   readonly clock: Clock;
-  readonly raw: RawNode;
-  /** Called after the Raft core was given input, so that the loop processes its output. */
-  onWork(): void;
+  readonly reports: Pick<PeerReports, "voters">;
+  /** Runs an action and processes the core's output, unless the member has stopped. */
+  readonly loop: { withCore(action: (raw: RawNode) => void): void };
 }
 
 /** Gives the other members time to notice the exit. Until they do, they ignore vote requests. */
@@ -48,24 +55,66 @@ const firstCampaignDelayMs = 30;
  * writes.
  */
 const campaignIntervalMs = 60;
+/** A voter waits this share of the time since its first pre-vote before it repeats it. */
+const backoffShare = 0.25;
+const maxBackoffMs = 1000;
 
 /**
  * Handles the transport's report that nothing listens at a member's addresses. Does nothing
  * unless that member is the leader.
  */
 export function failOverFrom(id: bigint, dependencies: FastFailoverDependencies): void {
-  const { raw, clock, memberId, onWork } = dependencies;
-  if (id !== raw.leader || raw.role !== "follower") return;
-  const { term } = raw;
-  const others = raw.confState.voters.filter((voter) => voter !== id);
-  const rank = others.indexOf(memberId);
-  raw.forgetLeader();
-  onWork();
-  if (rank < 0 || raw.campaignDelayTicks > 0) return;
-  const campaign = () => {
-    if (raw.leader !== 0n || raw.role !== "follower" || raw.term !== term) return;
-    raw.campaign();
-    onWork();
+  dependencies.loop.withCore((raw) => {
+    if (id !== raw.leader || raw.role !== "follower") return;
+    raw.forgetLeader();
+    const others = raw.confState.voters.filter((voter) => voter !== id);
+    const rank = others.indexOf(dependencies.memberId);
+    const delayMs = firstCampaignDelayMs + rank * campaignIntervalMs;
+    const roundMs = others.length * campaignIntervalMs;
+    if (rank >= 0) campaignUntilLed({ term: raw.term, rank, delayMs, roundMs }, dependencies);
+  });
+}
+
+interface Schedule {
+  /** The term that has no leader. */
+  readonly term: number;
+  /** This member's position among the remaining voters. */
+  readonly rank: number;
+  /** The time until its first campaign. */
+  readonly delayMs: number;
+  /** The shortest time between two of its pre-votes. */
+  readonly roundMs: number;
+}
+
+function campaignUntilLed(schedule: Schedule, dependencies: FastFailoverDependencies): void {
+  const { clock, loop, memberId } = dependencies;
+  const { term, rank, delayMs, roundMs } = schedule;
+  const firstMs = clock.now() + delayMs;
+  let askedMs = clock.now();
+  const wait = (ms: number) => clock.setTimer(ms, () => loop.withCore(takeTurn), { unref: true });
+  const takeTurn = (raw: RawNode): void => {
+    if (raw.leader !== 0n) return;
+    const nowMs = clock.now();
+    if (raw.role === "preCandidate" || raw.term === term) {
+      askedMs = nowMs;
+      if (raw.role === "preCandidate") raw.repeatPreVote();
+      else if (raw.campaignDelayTicks === 0) raw.campaign();
+    } else if (
+      raw.usesPreVote &&
+      raw.status().vote === memberId &&
+      !awaitsVotes(raw, dependencies)
+    ) {
+      const next = { ...schedule, term: raw.term, delayMs: (rank + 1) * (nowMs - askedMs) };
+      return campaignUntilLed(next, dependencies);
+    }
+    const backoffMs = Math.min(backoffShare * (nowMs - firstMs), maxBackoffMs);
+    if (raw.usesPreVote) wait(Math.max(roundMs, backoffMs));
   };
-  clock.setTimer(firstCampaignDelayMs + rank * campaignIntervalMs, campaign, { unref: true });
+  wait(delayMs);
+}
+
+/** Returns true if this member is a candidate, and a voter that may be running has not answered it. */
+function awaitsVotes(raw: RawNode, { reports }: FastFailoverDependencies): boolean {
+  const isGone = (id: bigint) => reports.voters.some((peer) => peer.id === id && peer.isGone);
+  return raw.role === "candidate" && !raw.awaitedVoters.every(isGone);
 }

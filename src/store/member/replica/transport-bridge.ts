@@ -19,7 +19,7 @@ export interface TransportBridgeDependencies
   readonly memberId: bigint;
   readonly loop: RaftLoop;
   readonly diskHealth: DiskHealth;
-  readonly reports: Pick<PeerReports, "onGone">;
+  readonly reports: Pick<PeerReports, "onGone" | "voters">;
   /** Called when the cluster has removed this member. */
   onRemoved(): void;
   readonly offerDatabase: NonNullable<TransportHandler["offerDatabase"]>;
@@ -134,7 +134,7 @@ export class TransportBridge {
         catchUps.end(id);
         this.#dependencies.reports.onGone(id);
         loop.withCore((raw) => raw.reportUnreachable(id, true));
-        failOverFrom(id, { ...this.#dependencies, onWork: () => loop.queueRun() });
+        failOverFrom(id, this.#dependencies);
       },
       onSnapshotSent: (id, ok) => {
         snapshots.onSent(id);

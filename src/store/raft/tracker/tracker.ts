@@ -114,6 +114,11 @@ export class Tracker {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
   }
 
+  /** Returns the voters whose vote has not been recorded. */
+  awaitedVoters(): bigint[] {
+    return this.#voters.filter((id) => !this.#votes.has(id));
+  }
+
   /** Counts the votes of the current voters, ignoring those of any other member. */
   tally(): Tally {
     let granted = 0;
