@@ -60,8 +60,8 @@ interface Request {
   readonly to: bigint;
   readonly atMs: number;
   readonly stallMs: number;
-  /** The time for which the voter has had the whole log, and could have campaigned. */
-  waitedMs: number;
+  /** The time that the voter has taken to receive the whole log. */
+  catchUpMs: number;
   isOpen: boolean;
 }
 
@@ -146,7 +146,7 @@ export class Handover {
       logger.named("node/disk").warn("handing over leadership because of the disk", fields);
     }
     this.#asked.add(to);
-    this.#last = { to, atMs: clock.now(), stallMs, waitedMs: 0, isOpen: true };
+    this.#last = { to, atMs: clock.now(), stallMs, catchUpMs: 0, isOpen: true };
     raw.transferLeader(to, Math.floor(stallMs));
   }
 
@@ -172,15 +172,18 @@ export class Handover {
   }
 
   /**
-   * A voter declines by not campaigning. The core waits an election timeout for it, and half of that
-   * is enough for a voter that may have a reason to decline.
+   * A voter declines by not campaigning. If it may have a reason to, the leader gives up before the core
+   * does: half an election timeout after the voter's vote request could have arrived.
    */
   #awaitAnswer(request: Request): void {
-    const { raw } = this.#dependencies;
-    if (raw.status().progress.some(({ id, match }) => id === request.to && match === raw.lastIndex))
-      request.waitedMs += this.#options.heartbeatMs;
+    const { raw, clock, service } = this.#dependencies;
+    const waitedMs = clock.now() - request.atMs;
+    if (raw.status().progress.some(({ id, match }) => id === request.to && match < raw.lastIndex))
+      request.catchUpMs = waitedMs;
+    const peer = service().peers.voters.find(({ id }) => id === request.to);
+    const dueMs = request.catchUpMs + Math.max(request.catchUpMs, peer?.roundTripMs ?? 0);
     const mayDecline = request.stallMs > 0 || !this.#isHealthy(request.to);
-    const hasDeclined = mayDecline && request.waitedMs >= this.#options.electionTimeoutMs / 2;
+    const hasDeclined = mayDecline && waitedMs >= dueMs + this.#options.electionTimeoutMs / 2;
     if (hasDeclined && raw.leadTransferee === request.to) raw.transferLeader(raw.id);
     request.isOpen = raw.leadTransferee === request.to;
   }
