@@ -17,11 +17,11 @@ it.each(Array.from({ length }, (_, at) => at + 1))("serves with seed %i", async 
 });
 
 it.skipIf(isShort).each([
-  ["distantFollower", "lostDirectory"],
-  ["distantFollower", "lostManifest"],
-  ["narrowLinks", "join"],
-] as const)("with %s, finishes %s", async (slowness, procedure) => {
-  const { violation } = await runSlowSeed(2, { slowness, procedure, severity: 1 });
+  ["distantFollower", "lostDirectory", 2],
+  ["distantLeader", "damagedTable", 14],
+  ["narrowLinks", "join", 30],
+] as const)("with %s, finishes %s", async (slowness, procedure, seed) => {
+  const { violation } = await runSlowSeed(seed, { slowness, procedure });
   expect(violation).toBeUndefined();
 });
 
