@@ -150,6 +150,8 @@ export class LeaseLeader {
       const hasUse = attempts.some((one) => isRenewed(one) && lessor.mayRenewFromMemory(one.id));
       if (this.#isStopping || !hasUse) return "none";
       const notified = witness.notify();
+      // Distant witnesses may need new connections, which take longer than an equally distant log.
+      if (!logged && (await this.#unlessSlow(notified)) === undefined) logged = tryLog();
       const first = await (logged && !outcome ? Promise.race([notified, logged]) : notified);
       if (first === true) return "witnessed";
       if (outcome) throw outcome;
