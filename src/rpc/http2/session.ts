@@ -14,6 +14,9 @@ import { type PeerSettings, readSettings, writeOwnSettings } from "./settings.ts
 import { type Stream, StreamState } from "./stream.ts";
 import { ErrorCode, type Http2Options, resetByPeer, type SessionEvents } from "./types.ts";
 
+/** A piece is at least one small TCP segment. */
+const slowUpload = { minPieceBytes: 512, updateMs: 100 } as const;
+
 export abstract class Session extends SessionLifecycle implements FrameSink {
   readonly closedStreams = new ClosedStreams();
   /** The number of streams that completed normally. */
@@ -26,6 +29,8 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
   #receiveWindow: number;
   /** Bytes received and not yet returned to the connection's window by WINDOW_UPDATE. */
   #owedBytes = 0;
+  /** When the first piece of an upload arrived that no WINDOW_UPDATE has acknowledged. */
+  #uploadSinceMs: number | undefined;
   #settingsAcked = false;
 
   constructor(
@@ -102,7 +107,7 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
     stream.receiveWindow -= flowBytes;
     stream.unconsumedBytes += flowBytes;
     this.unconsumedBytes += flowBytes;
-    this.#updateConnectionWindow();
+    this.#updateConnectionWindow(!endStream && this.#isSlowUpload(flowBytes));
     if (stream.receiveWindow < 0) {
       return this.failStream(stream, ErrorCode.FLOW_CONTROL_ERROR, "stream window exceeded");
     }
@@ -118,6 +123,16 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
     if (padding > 0) this.consume(stream, padding);
     if (length > 0 || endStream) stream.receiver.onData(source, start, end, endStream);
     if (endStream) this.onRemoteEnd(stream);
+  }
+
+  /**
+   * Returns true if a large request has been arriving for a while. On a narrow link, the client's pings
+   * and probes queue behind it, so only a WINDOW_UPDATE shows the client that the server is alive.
+   */
+  #isSlowUpload(pieceBytes: number): boolean {
+    if (pieceBytes < slowUpload.minPieceBytes || !this.isServer) return false;
+    this.#uploadSinceMs ??= this.lastReceivedMs;
+    return this.lastReceivedMs - this.#uploadSinceMs >= slowUpload.updateMs;
   }
 
   #dataOnClosed(streamId: number): void {
@@ -150,12 +165,15 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
 
   /**
    * Sends a connection-level WINDOW_UPDATE once the increment is at least the peer's remaining
-   * window. That happens at half the window, unless unread bytes hold back part of it.
+   * window. That happens at half the window, unless unread bytes hold back part of it. With `isDue`,
+   * any increment is sent.
    */
-  #updateConnectionWindow(): void {
-    if (this.#owedBytes < this.#receiveWindow) return;
+  #updateConnectionWindow(isDue = false): void {
+    const minBytes = isDue ? 1 : this.#receiveWindow;
+    if (this.#owedBytes < minBytes) return;
     const bytes = this.#owedBytes - Math.max(0, this.unconsumedBytes - this.unreadBytesAllowed);
-    if (bytes <= 0 || bytes < this.#receiveWindow) return;
+    if (bytes <= 0 || bytes < minBytes) return;
+    this.#uploadSinceMs = undefined;
     this.#owedBytes -= bytes;
     this.#receiveWindow += bytes;
     this.sender.windowUpdateFrame(0, bytes);
