@@ -28,7 +28,7 @@ import type { Machine } from "../machine.ts";
 import type { ScriptedCluster } from "../scripted-cluster.ts";
 import { MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";
-import { Socket } from "./socket.ts";
+import { fastPath, Socket } from "./socket.ts";
 
 export interface Link {
   readonly client: string;
@@ -44,6 +44,10 @@ export class ClientNetwork {
   readonly links = new Set<Link>();
   /** New connections are refused until this time. */
   refusesUntilMs = 0;
+  /** The path of new connections, in both directions. */
+  path = fastPath;
+  /** Adds services to a member before its first connection. */
+  onServer: (grpc: GrpcServer, clock: MemberClock) => void = () => {};
   onRefused: (client: string) => void = () => {};
   /** Called when a member receives a call. */
   onCall: (link: Link, path: string) => void = () => {};
@@ -65,7 +69,9 @@ export class ClientNetwork {
 
   readonly connect: Network["connect"] = async ({ path = "", signal }) => {
     const { queue, machines } = this.#cluster;
-    await new Promise<void>((resolve) => queue.schedule(2 * this.#random.float(), resolve));
+    // TCP and TLS take one round trip each.
+    const connectMs = 4 * this.path.delayMs + 2 * this.#random.float();
+    await new Promise<void>((resolve) => queue.schedule(connectMs, resolve));
     signal?.throwIfAborted();
     const machine = machines.find(({ name }) => name === basename(path));
     const replica = machine?.replica;
@@ -76,6 +82,7 @@ export class ClientNetwork {
     }
     const clientEnd = new Socket(new ProcessLife(), queue, this.#random);
     const memberEnd = clientEnd.connect(machine.life);
+    clientEnd.path = memberEnd.path = this.path;
     if (replica.service.sendsAway) memberEnd.stalledUntilMs = queue.nowMs + handshakeDelayMs;
     const link = { client, machine, clientEnd, memberEnd };
     this.links.add(link);
@@ -113,6 +120,7 @@ export class ClientNetwork {
     new WatchService(config.watch, { replica, clock, callers: anyCaller }).register(grpc);
     new LeaseService(replica, clock, anyCaller).register(grpc);
     grpc.addService(ClusterDefinition, new ClusterService(replica, anyCaller));
+    this.onServer(grpc, clock);
     const handler = { ...grpc.sessionEvents, onStream: grpc.onStream };
     const host = new SessionHost(clock);
     const options = { keepsOrder: this.#keepsOrder };

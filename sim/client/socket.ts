@@ -6,6 +6,15 @@ import { type Connection, noopHandler } from "../../src/io/net/network.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import type { ProcessLife } from "../world/process-life.ts";
 
+export interface Path {
+  readonly delayMs: number;
+  readonly bytesPerMs: number;
+}
+
+export const fastPath: Path = { delayMs: 0, bytesPerMs: Number.POSITIVE_INFINITY };
+/** A narrow path delivers its bytes in pieces that take this long. */
+const pieceMs = 20;
+
 export class Socket implements Connection {
   handler = noopHandler;
   readonly remoteAddress = "unix:";
@@ -16,6 +25,8 @@ export class Socket implements Connection {
   isClosed = false;
   /** Nothing that this end writes arrives before this time. */
   stalledUntilMs = 0;
+  /** The one-way delay and the rate of the bytes that this end writes. */
+  path: Path = fastPath;
   readonly #queue: EventQueue;
   readonly #random: Random;
   #peer: Socket = this;
@@ -39,8 +50,13 @@ export class Socket implements Connection {
     const copy = Buffer.from(bytes);
     // A write may be split into segments, so that a failure can cut a pipeline in two.
     const cut = this.#random.chance(0.2) ? this.#random.below(copy.length + 1) : 0;
-    for (const segment of [copy.subarray(0, cut), copy.subarray(cut)])
-      if (segment.length > 0) this.#send(() => this.#peer.handler.onData(segment));
+    const pieceBytes = pieceMs * this.path.bytesPerMs;
+    for (const segment of [copy.subarray(0, cut), copy.subarray(cut)]) {
+      for (let at = 0; at < segment.length; at += pieceBytes) {
+        const piece = segment.subarray(at, at + pieceBytes);
+        this.#send(() => this.#peer.handler.onData(piece), piece.length);
+      }
+    }
     return true;
   }
 
@@ -67,10 +83,12 @@ export class Socket implements Connection {
     throw new Error("a simulated socket carries only HTTP/2");
   }
 
-  #send(arrive: () => void): void {
+  #send(arrive: () => void, bytes = 0): void {
     const { nowMs } = this.#queue;
     const earliestMs = Math.max(nowMs, this.stalledUntilMs) + 0.1 + this.#random.float();
-    this.#lastArrivalMs = Math.max(earliestMs, this.#lastArrivalMs + 0.001);
+    const { delayMs, bytesPerMs } = this.path;
+    this.#lastArrivalMs =
+      Math.max(earliestMs + delayMs, this.#lastArrivalMs + 0.001) + bytes / bytesPerMs;
     this.#queue.schedule(this.#lastArrivalMs - nowMs, () =>
       this.#peer.life.deliver(() => this.#peer.isClosed || arrive()),
     );

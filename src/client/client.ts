@@ -19,6 +19,7 @@ import { Caller, type RetryOptions } from "./connection/caller.ts";
 import { type Credentials, TokenSource } from "./connection/credentials.ts";
 import { splitEndpoints } from "./connection/endpoint.ts";
 import { connectTransport, type TlsOptions, type Transport } from "./connection/grpc-transport.ts";
+import { OpenAttempt } from "./connection/open-attempt.ts";
 import type { Turn } from "./connection/turn.ts";
 import { cleanUpQuietly, invalidArgument, toPortalError } from "./errors.ts";
 import { KeyspaceClient, type SharedConnections } from "./keyspace-client.ts";
@@ -59,6 +60,7 @@ export interface ClientOptions {
   readonly timeoutMs?: number;
   /**
    * Time limit for connecting to one endpoint before the client tries the next. Defaults to 5,000.
+   * A connection that is established later, within 24 s, is still used if there is no other.
    */
   readonly connectTimeoutMs?: number;
   /**
@@ -392,12 +394,19 @@ function tokenSource(
   credentialRules.read(credentials);
   const refuse = () => Promise.reject(invalidArgument("Cannot log in: set auth.token to a string"));
   if ("token" in credentials) return new TokenSource(async () => credentials.token ?? refuse());
+  const logIn = (leftMs: number, signal?: AbortSignal): Promise<{ token: string }> => {
+    const deadlineMs = systemClock.now() + leftMs;
+    const limits = { timeoutMs: Math.max(1, leftMs), ...(signal && { signal }) };
+    const send = () => transport.auth.authenticate(credentials, limits);
+    const tracking = { patienceMs: patienceFor(leftMs), staysOpen: true, shouldResend: () => true };
+    return (transport.failover?.track(send, tracking) ?? send()).catch((error: unknown) => {
+      if (!(error instanceof OpenAttempt)) throw error;
+      return error.race((decided) => logIn(deadlineMs - systemClock.now(), decided), signal);
+    });
+  };
   return new TokenSource(async () => {
     try {
-      const logIn = () => transport.auth.authenticate(credentials, { timeoutMs });
-      const tracking = { patienceMs: patienceFor(timeoutMs), shouldResend: () => true };
-      const response = await (transport.failover?.track(logIn, tracking) ?? logIn());
-      return response.token;
+      return (await logIn(timeoutMs)).token;
     } catch (error) {
       const isAuthDisabled =
         error instanceof StatusError && error.message === EtcdErrors.authNotEnabled.message;

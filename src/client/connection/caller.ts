@@ -26,6 +26,7 @@ import {
 import { CallOrder } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
+import { OpenAttempt } from "./open-attempt.ts";
 import type { Access, Stall, Turn } from "./turn.ts";
 
 /** How often and how soon the client repeats a call that failed with UNAVAILABLE. */
@@ -33,7 +34,8 @@ export interface RetryOptions {
   /**
    * Maximum number of attempts, including the first. A value of 1 disables retries. By default,
    * only the call's time limit ends them. If a member is damaged or out of service, the last attempt
-   * waits up to 6 s for another endpoint, but at most half of the remaining time.
+   * waits for another endpoint, but at most half of the remaining time. A read that is also sent to
+   * another member, because the first is silent, starts a new count.
    */
   readonly attempts: number;
   /** The backoff before the first retry, before jitter. Defaults to 25. */
@@ -154,6 +156,7 @@ export class Caller {
     rawOptions: CallOptions = {},
     rules: CallRules = callRules,
     turn?: Turn,
+    earlier?: OpenAttempt,
   ): Promise<Response> {
     const options = rules.read(rawOptions);
     let deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
@@ -161,7 +164,7 @@ export class Caller {
     const repeatable = kind === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;
     let tokenRefreshes = 0;
-    let lastFailure: StatusError | undefined;
+    let lastFailure: StatusError | undefined = earlier;
     for (;;) {
       if (this.closed)
         throw new ClosedError("Client", { notExecuted: lastFailure?.notExecuted ?? true });
@@ -181,12 +184,14 @@ export class Caller {
         else {
           if (lastFailure?.notExecuted === false) options.onResend?.();
           const rpc = this.#rpcOptions(signal, deadlineMs, token);
-          const response = await this.#send(call, rpc, repeatable, turn);
+          const response = await this.#send(call, rpc, kind, repeatable, turn);
           this.#outage = undefined;
           if (turn?.access.kind === "write") this.#finishWrite(turn, rpc, deadlineMs);
           return response;
         }
       } catch (failure) {
+        if (failure instanceof OpenAttempt)
+          return this.#readAgain(failure, call, options, deadlineMs, turn);
         const error = markRefusal(failure);
         if (!(error instanceof StatusError)) throw error;
         const mayRepeat = repeatable && error.code === Status.UNAVAILABLE;
@@ -212,10 +217,26 @@ export class Caller {
     }
   }
 
+  #readAgain<Response>(
+    earlier: OpenAttempt,
+    call: (options: RpcCallOptions) => Promise<Response>,
+    options: CallOptions,
+    deadlineMs: number,
+    turn: Turn | undefined,
+  ): Promise<Response> {
+    const { token, onResend } = options;
+    const timeoutMs = Math.max(1, deadlineMs - this.clock.now());
+    return earlier.race((signal) => {
+      const remaining = { token, onResend, signal, timeoutMs } as CallOptions;
+      return this.unary(call, "read", remaining, callRules, turn, earlier);
+    }, options.signal);
+  }
+
   /** Makes one attempt. If its member goes silent, only a repeatable call leaves it. */
   #send<Response>(
     call: (options: RpcCallOptions) => Promise<Response>,
     rpc: RpcCallOptions,
+    kind: CallKind,
     repeatable: boolean,
     turn: Turn | undefined,
   ): Promise<Response> {
@@ -229,7 +250,8 @@ export class Caller {
       return repeatable;
     };
     const patienceMs = patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY);
-    const response = failover.track(() => call(rpc), { patienceMs, shouldResend });
+    const staysOpen = kind === "read";
+    const response = failover.track(() => call(rpc), { patienceMs, staysOpen, shouldResend });
     return response.finally(() => ends.map((end) => end()));
   }
 

@@ -8,8 +8,10 @@
 //    has been quiet for a while. It sends a probe, which is a small linearizable request.
 // 2. If the member rejects the probe or sends nothing at all, the other endpoints are probed too.
 //    The first one to answer wins, and the current member takes part with a head start.
-// 3. After a move, the calls that may be repeated are cancelled, so that their callers retry them.
-//    All other calls stay on the old connection, where a slow member can still answer them.
+// 3. After a move, streams and repeatable writes are cancelled, so that their callers retry them.
+//    All other calls stay on the old connection, where a slow member can still answer them. Reads
+//    are also sent to the new member (open-attempt.ts). A write is not raced in that way, because
+//    its second copy could then take effect after the caller's next write.
 //
 // A member that fails a call because it is damaged or out of service may pass the probe. It is left for
 // any other member that answers. So is a learner. Its refusal becomes UNAVAILABLE, so that the caller
@@ -27,6 +29,7 @@ import { delay, settlesWithin } from "../../io/time/delay.ts";
 import {
   maxCheckMs,
   maxPatienceMs,
+  maxReachMs,
   minPatienceMs,
   quietMs,
 } from "../../io/time/failover-timing.ts";
@@ -34,6 +37,7 @@ import type { Channel } from "../../rpc/grpc/client/channel.ts";
 import type { SubchannelStatistics } from "../../rpc/grpc/client/subchannels.ts";
 import type { ClientCallHandle } from "../../rpc/grpc/client-types.ts";
 import { damagedDataPrefix, EtcdErrors, isEtcdError, outOfService } from "../../wire/errors.ts";
+import { OpenAttempt } from "./open-attempt.ts";
 
 export interface FailoverDependencies {
   readonly clock: Clock;
@@ -52,6 +56,8 @@ export interface TrackOptions {
   readonly patienceMs?: number;
   /** True for a stream that may wait indefinitely, so that only a probe reveals a silent member. */
   readonly isPassive?: boolean;
+  /** True if the call stays in flight while it is repeated. `track` then rejects with `OpenAttempt`. */
+  readonly staysOpen?: boolean;
   /** Called when the call's member is left. Returns true if the caller will repeat the call. */
   shouldResend(): boolean;
 }
@@ -63,6 +69,7 @@ interface TrackedCall {
   readonly term: number;
   dueAtMs: number;
   isAbandoned: boolean;
+  leaveOpen?: () => void;
 }
 
 export class Failover {
@@ -78,6 +85,8 @@ export class Failover {
   #checking: AbortController | undefined;
   #departure: AbortSignal | undefined;
   #checkedAtMs = Number.NEGATIVE_INFINITY;
+  /** Doubles while checks run out of time, because the other members may be far away. */
+  #checkLimitMs = maxCheckMs;
   #timer: Timer | undefined;
   #timerAtMs = Number.POSITIVE_INFINITY;
   #isClosed = false;
@@ -126,7 +135,7 @@ export class Failover {
     this.#calls.add(call);
     this.#wakeAt(dueAtMs);
     try {
-      const response = await result;
+      const response = await (options.staysOpen ? untilLeft(call, result) : result);
       this.#recordTerm(response);
       return response;
     } catch (cause) {
@@ -166,9 +175,11 @@ export class Failover {
     this.#checking = checking;
     if (isUnfit) this.#departure = checking.signal;
     inRootContext(() => {
-      const limit = clock.setTimer(maxCheckMs, () => checking.abort(), { unref: true });
+      const limit = clock.setTimer(this.#checkLimitMs, () => checking.abort(), { unref: true });
       void this.#check(patienceMs, checking.signal, isUnfit).finally(() => {
         limit.cancel();
+        const nextLimitMs = checking.signal.aborted ? 2 * this.#checkLimitMs : maxCheckMs;
+        this.#checkLimitMs = Math.min(nextLimitMs, maxReachMs);
         checking.abort();
         this.#checking = undefined;
         this.#checkedAtMs = clock.now();
@@ -271,7 +282,8 @@ export class Failover {
   #abandon(call: TrackedCall): void {
     this.#calls.delete(call);
     call.isAbandoned = call.options.shouldResend();
-    if (call.isAbandoned) call.handle?.cancel();
+    if (call.leaveOpen) call.leaveOpen();
+    else if (call.isAbandoned) call.handle?.cancel();
   }
 
   #recordTerm(response: unknown): void {
@@ -327,6 +339,13 @@ export class Failover {
   #connected(): SubchannelStatistics | undefined {
     return this.#channel.statistics().subchannels.find(({ state }) => state === "READY");
   }
+}
+
+function untilLeft<Result>(call: TrackedCall, result: Promise<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    call.leaveOpen = () => reject(new OpenAttempt(result, () => call.handle?.cancel()));
+    result.then(resolve, reject);
+  });
 }
 
 function isLearnerRefusal(error: unknown): boolean {

@@ -4,6 +4,7 @@
 
 import { formatAddress } from "../../base/text/address.ts";
 import { systemClock } from "../../io/time/clock.ts";
+import { maxReachMs } from "../../io/time/failover-timing.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
 import type { Client as RpcClient, StartCall } from "../../rpc/grpc/client-types.ts";
@@ -81,9 +82,10 @@ export function connectTransport(options: TransportOptions): Transport {
     userAgent,
   };
   const openChannel = (order: readonly string[], searchEnd?: AbortSignal) => {
-    if (!searchEnd) return new Channel(order, channelOptions);
+    const internal = { lateConnectMs: maxReachMs };
+    if (!searchEnd) return new Channel(order, channelOptions, internal);
     const resolvers = { members: firstUntil(order, searchEnd) };
-    return new Channel(`members:///${order}`, { ...channelOptions, resolvers });
+    return new Channel(`members:///${order}`, { ...channelOptions, resolvers }, internal);
   };
   if (new Set(targets).size < 2 && !options.hasChangingEndpoints)
     return transportOver(openChannel(targets));

@@ -8,7 +8,9 @@ import { typeName } from "../../base/encoding/to-bytes.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import { Status } from "../../base/status.ts";
+import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
+import type { LeaseKeepAliveResponse } from "../../wire/generated/rpc.ts";
 import type { CallOptions } from "../call-options.ts";
 import { callKinds, callRules, clientOptionRules, wholeNumber } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
@@ -89,13 +91,8 @@ export class Leases {
   }
 
   async #grant(TTL: number, options: GrantOptions): Promise<Lease> {
-    let startedMs = 0;
     const response = await this.#caller.unary(
-      (rpc) => {
-        // The TTL counts from the attempt that succeeds, however long the earlier ones took.
-        startedMs = this.#keepAlive.clock.now();
-        return this.#stubs.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc);
-      },
+      this.#timed((rpc) => this.#stubs.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc)),
       // If the server chooses the ID, a repeated grant only leaves an unused lease, which expires.
       options.id ? "write" : "read",
       options,
@@ -107,7 +104,7 @@ export class Leases {
       grantedTtlSeconds: response.TTL,
       header: headerOf(response),
     };
-    return this.#hold(grant, startedMs, options);
+    return this.#hold(grant, await this.#renewIfLate(response, options), options);
   }
 
   /**
@@ -118,10 +115,9 @@ export class Leases {
     id: bigint,
     options: CallOptions & Pick<GrantOptions, "onRenewed"> = {},
   ): Promise<Lease> {
-    let startedMs = 0;
-    const first = await this.#keepAliveOnce(id, options, grantRules, () => {
-      startedMs = this.#keepAlive.clock.now();
-    });
+    const response = await this.#renew(id, options, grantRules);
+    const startedMs = await this.#renewIfLate(response, options);
+    const first = renewal(response, headerOf(response));
     invokeCallback(options.onRenewed, first);
     const grant = { id, grantedTtlSeconds: first.ttlSeconds, header: first.header };
     // Two objects for one lease use the same lock keys, so their tasks must wait at the same gates.
@@ -130,24 +126,49 @@ export class Leases {
 
   /** Renews a lease once. Rejects with the reason "leaseNotFound" if the lease does not exist. */
   keepAliveOnce(id: bigint, options: CallOptions = {}): Promise<LeaseRenewal> {
-    return markHandled(this.#keepAliveOnce(id, options));
+    return markHandled(this.#renew(id, options).then((one) => renewal(one, headerOf(one))));
   }
 
-  async #keepAliveOnce(
+  /** Adds each attempt's times to its own response, since an earlier attempt may answer first. */
+  #timed<Response>(call: (rpc: RpcCallOptions) => Promise<Response>) {
+    return async (rpc: RpcCallOptions): Promise<Timed<Response>> => {
+      const startedMs = this.#keepAlive.clock.now();
+      const deadlineMs = startedMs + (rpc.timeoutMs ?? Number.POSITIVE_INFINITY);
+      return { ...(await call(rpc)), startedMs, deadlineMs };
+    };
+  }
+
+  /**
+   * Returns the time from which a new lease's TTL counts. A call may have spent most of the TTL on
+   * connecting or on a paused member. The lease would then count as lost before its first renewal is
+   * answered, so it is renewed before the application gets it.
+   */
+  async #renewIfLate(
+    { ID, TTL, startedMs, deadlineMs }: Timed<LeaseKeepAliveResponse>,
+    { keepAlive = true, signal, token }: GrantOptions,
+  ): Promise<number> {
+    const [nowMs, ttlMs] = [this.#keepAlive.clock.now(), TTL * 1000];
+    const timeoutMs = Math.min(ttlMs, deadlineMs - nowMs);
+    if (!keepAlive || nowMs - startedMs < ttlMs / 2 || timeoutMs <= 0) return startedMs;
+    return this.#renew(ID, { signal, token, timeoutMs } as CallOptions).then(
+      (renewed) => renewed.startedMs,
+      () => startedMs,
+    );
+  }
+
+  async #renew(
     id: bigint,
     options: CallOptions,
     rules = callRules,
-    onAttempt?: () => void,
-  ): Promise<LeaseRenewal> {
+  ): Promise<Timed<LeaseKeepAliveResponse>> {
     const ID = checkedId(id);
     const response = await this.#caller.unary(
-      async (rpc) => {
-        onAttempt?.();
+      this.#timed(async (rpc) => {
         const stream = this.#stubs.leaseKeepAlive(rpc);
         stream.write({ ID }).catch(() => {}); // The loop below sees the same error.
         for await (const answer of stream) return answer;
         throw new PortalError(Status.UNAVAILABLE, "The keep-alive stream ended without a response");
-      },
+      }),
       "read", // A renewal is idempotent, so it is safe to retry.
       options,
       rules,
@@ -155,7 +176,7 @@ export class Leases {
     if (response.TTL <= 0) {
       throw new PortalError(EtcdErrors.leaseNotFound.code, EtcdErrors.leaseNotFound.message);
     }
-    return renewal(response, headerOf(response));
+    return response;
   }
 
   /** Ends a lease immediately, which deletes the keys attached to it. */
@@ -254,6 +275,9 @@ export class Leases {
     return lease;
   }
 }
+
+/** A response with the start and the deadline of its attempt, on the clock for leases. */
+type Timed<Response> = Response & { readonly startedMs: number; readonly deadlineMs: number };
 
 /**
  * Rounds a TTL up to the whole seconds that the store uses. Throws for a non-numeric TTL, which

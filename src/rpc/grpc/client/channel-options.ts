@@ -124,6 +124,8 @@ export interface ChannelDependencies {
   readonly withHandshake?: ((network: Network) => Network) | undefined;
   /** @internal Replaces the specification's limit on the `maxAttempts` of a service config. */
   readonly maxAttempts?: number | undefined;
+  /** @internal See `SubchannelOptions`. */
+  readonly lateConnectMs?: number;
 }
 
 const factories = {

@@ -24,7 +24,7 @@ import { methodInfoOf } from "../method-info.ts";
 import { checkArgument, graceMsOf, grpcOptionRules } from "../option-kinds.ts";
 import { chooseResolver } from "../resolver/choose-resolver.ts";
 import { RpcError } from "../rpc-error.ts";
-import { createConnector } from "../subchannel/connector.ts";
+import { createConnector, defaultConnectTimeoutMs } from "../subchannel/connector.ts";
 import { ProxyChoice } from "../subchannel/proxy-choice.ts";
 import type { StateHistoryStatistics } from "../subchannel/state-history.ts";
 import { connectionBackoff } from "../subchannel/subchannel.ts";
@@ -132,7 +132,8 @@ export class Channel {
       {
         subchannel: {
           backoff: { ...connectionBackoff, ...withoutNullish(options.backoff) },
-          connectTimeoutMs: options.connectTimeoutMs ?? 20_000,
+          connectTimeoutMs: options.connectTimeoutMs ?? defaultConnectTimeoutMs,
+          lateConnectMs: dependencies.lateConnectMs,
           keepalive: options.keepalive && withKeepaliveDefaults(options.keepalive),
         },
         balancer: options.balancer,

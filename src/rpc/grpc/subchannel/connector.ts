@@ -9,7 +9,7 @@ import { withHighWater } from "../../http2/options.ts";
 import { SessionHost } from "../../http2/session-host.ts";
 import type { ClientHandler, ClientHttp2Session, Http2Options } from "../../http2/types.ts";
 import type { Endpoint } from "../target.ts";
-import type { Connector } from "./subchannel.ts";
+import { type Connector, silentServerText } from "./subchannel.ts";
 
 /** The TLS and HTTP/2 settings of a channel's connections. */
 export interface ConnectorOptions {
@@ -33,15 +33,19 @@ export interface ConnectorOptions {
  */
 const responseLimits: Http2Options = { headerListBytesMax: 4 << 20, continuationsMax: 1_024 };
 
+export const defaultConnectTimeoutMs = 20_000;
+
 export function createConnector(
-  options: ConnectorOptions,
+  options: ConnectorOptions & { readonly connectTimeoutMs?: number },
   authority: string | undefined,
   networkFor: (endpoint: Endpoint) => Network,
 ): Connector {
   const { http2Options, streamHighWaterBytes = 65_536 } = options;
+  // The wait for SETTINGS must not end before the attempt does.
+  const handshakeTimeoutMs = Math.max(options.connectTimeoutMs ?? 0, defaultConnectTimeoutMs);
   // All of the channel's connections share these buffers and timers.
   const host = new SessionHost();
-  return async (endpoint, handler, signal) => {
+  return async (endpoint, handler, signal, onAccepted) => {
     let onReady: (session: ClientHttp2Session) => void = () => {};
     let onLost: (error: Error) => void = () => {};
     const ready = new Promise<ClientHttp2Session>((resolve, reject) => {
@@ -65,18 +69,22 @@ export function createConnector(
           : { path: endpoint.path }),
         tls: tlsFor(endpoint, options, authority),
         signal,
-        http2Options: { ...responseLimits, ...withHighWater(http2Options, streamHighWaterBytes) },
+        http2Options: {
+          ...responseLimits,
+          handshakeTimeoutMs,
+          ...withHighWater(http2Options, streamHighWaterBytes),
+        },
         unref: true,
       },
       wrapped,
       { host, network: networkFor(endpoint) },
     );
     session.context = endpoint;
+    onAccepted?.();
     const abort = () => {
-      const state = "the server accepts connections but does not answer, and may still be starting";
       const { reason } = signal;
       session.destroy(
-        reason instanceof Error ? new Error(`${reason.message}: ${state}`) : undefined,
+        reason instanceof Error ? new Error(`${reason.message}: ${silentServerText}`) : undefined,
       );
     };
     if (signal.aborted) abort();

@@ -25,7 +25,12 @@ export type Connector = (
   endpoint: Endpoint,
   handler: ClientHandler,
   signal: AbortSignal,
+  /** Called between the two steps. */
+  onAccepted?: () => void,
 ) => Promise<ClientHttp2Session>;
+
+export const silentServerText =
+  "the server accepts connections but does not answer, and may still be starting";
 
 export interface SubchannelDependencies {
   readonly connector: Connector;
@@ -36,6 +41,11 @@ export interface SubchannelDependencies {
 export interface SubchannelOptions {
   readonly backoff: BackoffOptions;
   readonly connectTimeoutMs: number;
+  /**
+   * Lets one attempt that has timed out continue until this age, beside the following attempts. A
+   * short timeout then reports a dead server early, and still reaches a distant one.
+   */
+  readonly lateConnectMs?: number | undefined;
   readonly keepalive: KeepaliveOptions | undefined;
 }
 
@@ -92,6 +102,7 @@ export class Subchannel {
   #lastConnectionId = 0;
   #keepaliveTimeMs: number;
   #attempt: AbortController | undefined;
+  #lateAttempt: AbortController | undefined;
   #failures = 0;
   #quickLosses = 0;
   #isFailing = false;
@@ -184,9 +195,7 @@ export class Subchannel {
    * can finish.
    */
   disconnect(): void {
-    this.#attempt?.abort();
-    this.#attempt = undefined;
-    this.#backoffTimer?.cancel();
+    this.#endAttempts();
     const session = this.#session;
     this.#session = undefined;
     session?.goAway(ErrorCode.NO_ERROR);
@@ -245,7 +254,20 @@ export class Subchannel {
     this.#attempt = attempt;
     this.#change("CONNECTING");
     const abort = () => attempt.abort(new Error("timeout"));
-    const timer = clock.setTimer(this.#options.connectTimeoutMs, abort, { unref: true });
+    const { connectTimeoutMs, lateConnectMs = 0 } = this.#options;
+    let timeoutText = "timeout";
+    const onAccepted = () => {
+      timeoutText += `: ${silentServerText}`;
+    };
+    const onTimeout = () => {
+      const extraMs = lateConnectMs - connectTimeoutMs;
+      if (extraMs <= 0 || this.#lateAttempt || this.#attempt !== attempt) return abort();
+      timer = clock.setTimer(extraMs, abort, { unref: true });
+      this.#lateAttempt = attempt;
+      this.#attempt = undefined;
+      this.#onFailed(timeoutText);
+    };
+    let timer = clock.setTimer(connectTimeoutMs, onTimeout, { unref: true });
     // The handler may be called before the connector returns the session.
     let lossReason: string | undefined;
     const onLost = (session: unknown, reason: string) => {
@@ -265,13 +287,14 @@ export class Subchannel {
       },
     };
     try {
-      const session = await connector(this.endpoint, handler, attempt.signal);
-      if (this.#attempt !== attempt || lossReason !== undefined || session.closed) {
+      const session = await connector(this.endpoint, handler, attempt.signal, onAccepted);
+      const isWanted = this.#attempt === attempt || this.#lateAttempt === attempt;
+      if (!isWanted || lossReason !== undefined || session.closed) {
         session.destroy();
         if (this.#attempt === attempt) throw new Error(lossReason ?? "connection closed");
         return;
       }
-      this.#attempt = undefined;
+      this.#endAttempts(attempt);
       this.#onConnected(session);
     } catch (error) {
       if (this.#attempt !== attempt) return;
@@ -279,7 +302,16 @@ export class Subchannel {
       this.#onFailed(textOf(error));
     } finally {
       timer.cancel();
+      if (this.#lateAttempt === attempt) this.#lateAttempt = undefined;
     }
+  }
+
+  #endAttempts(winner?: AbortController): void {
+    for (const attempt of [this.#attempt, this.#lateAttempt])
+      if (attempt !== winner) attempt?.abort();
+    this.#attempt = undefined;
+    this.#lateAttempt = undefined;
+    this.#backoffTimer?.cancel();
   }
 
   #onConnected(session: ClientHttp2Session): void {
