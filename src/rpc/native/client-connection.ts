@@ -19,7 +19,7 @@ import {
 } from "../../wire/generated/portal.ts";
 import { SpareWriter } from "../../wire/spare-writer.ts";
 import { FrameLink, type FrameLinkOwner } from "../frames/frame-link.ts";
-import { type Exchange, exchanges } from "./exchanges.ts";
+import { type Exchange, exchanges, isRepeatable } from "./exchanges.ts";
 import { printableReply } from "./printable-replies.ts";
 
 interface WatchListener {
@@ -39,17 +39,15 @@ interface PendingReply {
 
 type Encode = (requestId: number) => Uint8Array;
 
-const repeatableTypes: ReadonlySet<number> = new Set(
-  [
-    exchanges.get,
-    exchanges.range,
-    exchanges.hello,
-    exchanges.leaseTimeToLive,
-    exchanges.keepLeaseAlive,
-  ].map(({ type }) => type),
-);
-/** How long a member that the client has left may stay silent before its requests fail. */
-const leftMemberMs = 5_000;
+/** The state that a caller keeps in order to repeat a request. */
+export interface Attempt {
+  timeoutMs: number;
+  /** Receives a copy of the request, because the application may reuse its buffers. */
+  encoded: Uint8Array | undefined;
+}
+
+/** etcd's default request timeout. It limits the wait for a faulty member if `timeoutMs` does not. */
+export const requestTimeoutMs = 7_000;
 
 /**
  * Replies may have any length that the frame header can express. Memory grows only with the bytes
@@ -123,12 +121,21 @@ export class ClientConnection implements FrameLinkOwner {
    */
   handOver(next: ClientConnection): void {
     this.#isLeft = true;
-    for (const [requestId, { type, encode }] of this.#pending) {
+    for (const [requestId, pending] of this.#pending) {
+      const { type, encode, resolve, reject } = pending;
       if (encode === undefined) continue;
-      next.#request(type, encode).then(
-        (payload) => this.#takePending(requestId)?.resolve(payload),
-        (error: Error) => this.#takePending(requestId)?.reject(error),
-      );
+      // The request fails for a lost connection only when both are lost.
+      let attempts = 2;
+      const fail = (error: Error) => {
+        if (--attempts > 0 && (error === this.#failure || error === next.#failure)) return;
+        this.#takePending(requestId);
+        reject(error);
+      };
+      this.#pending.set(requestId, { ...pending, reject: fail });
+      next.#request(type, encode, this.#timeoutMs).then((payload) => {
+        this.#takePending(requestId);
+        resolve(payload);
+      }, fail);
     }
     const silence = new StatusError(Status.UNAVAILABLE, "the member stopped responding");
     this.#endWatches(silence);
@@ -139,8 +146,9 @@ export class ClientConnection implements FrameLinkOwner {
         this.#fail(silence);
         return this.link.destroy();
       }
+      if (Number.isFinite(this.#timeoutMs)) return;
       const seen = this.link.receivedMs;
-      systemClock.setTimer(leftMemberMs, () => destroyIfSilent(seen), { unref: true });
+      systemClock.setTimer(requestTimeoutMs, () => destroyIfSilent(seen), { unref: true });
     };
     destroyIfSilent(-1);
   }
@@ -148,17 +156,21 @@ export class ClientConnection implements FrameLinkOwner {
   async send<Request, Reply>(
     { type, requests, replies }: Exchange<Request, Reply>,
     request: DeepPartial<Request>,
+    attempt?: Attempt,
   ): Promise<Reply> {
     if (!this.isUsable) throw this.#failure ?? closedError();
     let message = requests.fromPartial(request) as Request & { requestId: bigint };
-    if (this.#canHandOver && repeatableTypes.has(type)) {
+    if (this.#canHandOver && isRepeatable({ type })) {
       // Copy the request, because the caller may reuse its buffers before it is sent again.
       message = requests.decode(requests.encode(message).finish()) as typeof message;
     }
-    const reply = await this.#request(type, (requestId) => {
+    const encode = (requestId: number) => {
       message.requestId = BigInt(requestId);
-      return this.#writer.bytesOf(requests, message);
-    });
+      const encoded = this.#writer.bytesOf(requests, message);
+      if (attempt) attempt.encoded = encoded;
+      return encoded;
+    };
+    const reply = await this.#request(type, encode, attempt?.timeoutMs ?? this.#timeoutMs);
     return printableReply(replies.decode(reply));
   }
 
@@ -177,13 +189,13 @@ export class ClientConnection implements FrameLinkOwner {
     return reply.finally(() => this.ending.removeEventListener("abort", abandon));
   }
 
-  #request(type: number, encoder: Encode): Promise<Buffer> {
+  #request(type: number, encoder: Encode, timeoutMs: number): Promise<Buffer> {
     const requestId = ++this.#lastId;
     this.link.send(type, encoder(requestId));
     if (this.#canHandOver) this.#waiting.wake();
-    const encode = this.#canHandOver && repeatableTypes.has(type) ? encoder : undefined;
+    const encode = this.#canHandOver && isRepeatable({ type }) ? encoder : undefined;
     return new Promise<Buffer>((resolve, reject) => {
-      const timer = this.#timerFor(requestId);
+      const timer = this.#timerFor(requestId, timeoutMs);
       this.#pending.set(requestId, { type, encode, resolve, reject, timer });
     });
   }
@@ -254,9 +266,9 @@ export class ClientConnection implements FrameLinkOwner {
     void this.close();
   }
 
-  #timerFor(requestId: number): Timer | undefined {
-    if (this.#timeoutMs === Number.POSITIVE_INFINITY) return undefined;
-    return systemClock.setTimer(this.#timeoutMs, () => {
+  #timerFor(requestId: number, timeoutMs: number): Timer | undefined {
+    if (timeoutMs === Number.POSITIVE_INFINITY) return undefined;
+    return systemClock.setTimer(timeoutMs, () => {
       const text = `no reply within ${this.#timeoutMs} ms`;
       this.#takePending(requestId)?.reject(new StatusError(Status.DEADLINE_EXCEEDED, text));
     });

@@ -43,6 +43,21 @@ export const exchanges = {
   hello: exchange(Type.MsgHelloReq, portal.HelloRequest, portal.HelloResponse),
 } as const;
 
+const repeatableTypes: ReadonlySet<number> = new Set(
+  [
+    exchanges.get,
+    exchanges.range,
+    exchanges.hello,
+    exchanges.leaseTimeToLive,
+    exchanges.keepLeaseAlive,
+  ].map(({ type }) => type),
+);
+
+/** Returns true if the request may be executed twice, and in any order with others. */
+export function isRepeatable({ type }: { readonly type: number }): boolean {
+  return repeatableTypes.has(type);
+}
+
 function exchange<Request, Reply>(
   type: number,
   requests: portal.MessageFns<Request>,

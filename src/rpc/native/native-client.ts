@@ -5,6 +5,7 @@
 // event loop turn go out in one write. If the connection is lost, in-flight requests reject with
 // UNAVAILABLE and are not retried. The next request reconnects and authenticates again. With
 // several addresses, the client also leaves a member that has gone silent (native-failover.ts).
+// Requests that an out-of-service member refuses are repeated (refused-requests.ts).
 
 import { AsyncResource } from "node:async_hooks";
 import type { ConnectionOptions } from "node:tls";
@@ -26,11 +27,12 @@ import { patienceFor } from "../../io/time/failover-timing.ts";
 import type * as Native from "../../wire/generated/portal.ts";
 import type { DeepPartial } from "../../wire/generated/portal.ts";
 import { dial } from "../frames/dial.ts";
-import { ClientConnection, closedError } from "./client-connection.ts";
+import { type Attempt, ClientConnection, closedError } from "./client-connection.ts";
 import { type Exchange, exchanges } from "./exchanges.ts";
 import { monitor, type Opener, openServing } from "./native-failover.ts";
 import { NativeWatch, type NativeWatchOptions } from "./native-watch.ts";
 import { normalizeRequest } from "./normalize-request.ts";
+import { RefusedRequests } from "./refused-requests.ts";
 
 /** The addresses, credentials and time limits of `NativeClient.connect`. */
 export interface NativeClientOptions {
@@ -102,6 +104,7 @@ const defaultPort = 2378;
 export class NativeClient implements AsyncDisposable {
   readonly #options: NativeClientOptions;
   readonly #openers: readonly Opener[];
+  readonly #requests: RefusedRequests;
   /** Closing promises of the connections to members that the client has left. */
   readonly #left = new Set<Promise<void>>();
   /** The shortest TTL of any lease that this client has granted or renewed. */
@@ -122,6 +125,13 @@ export class NativeClient implements AsyncDisposable {
       serverAddressOf(options.tls, text),
     );
     this.#openers = addresses.map((address) => (signal) => this.#openAt(address, signal));
+    this.#requests = new RefusedRequests(this.#options.timeoutMs ?? Number.POSITIVE_INFINITY, {
+      send: (exchange, request, attempt) =>
+        this.#connection?.isUsable
+          ? this.#connection.send(exchange, request, attempt)
+          : this.#reconnectAndSend(exchange, request, attempt),
+      connect: () => this.#resume(),
+    });
     const auth = options.user ?? options.auth;
     this.#login = auth ? loginOf(auth) : undefined;
   }
@@ -136,10 +146,11 @@ export class NativeClient implements AsyncDisposable {
     );
     const client = new NativeClient(options);
     try {
-      client.#connection = await client.#open(options.signal);
+      const { signal } = options;
+      client.#connection = await client.#requests.repeat(() => client.#open(signal), signal);
       return client;
     } catch (error) {
-      throw error instanceof StatusError && error.notExecuted ? error.cause : error;
+      throw error instanceof StatusError && error.notExecuted ? (error.cause ?? error) : error;
     }
   }
 
@@ -271,17 +282,19 @@ export class NativeClient implements AsyncDisposable {
     );
     const watch = new NativeWatch(request, {
       closeSignal: this.#closing.signal,
-      reconnect: async () =>
-        this.#connection?.isUsable ? this.#connection : this.#reconnect("resume"),
+      reconnect: () => this.#resume(),
       onInterrupted: AsyncResource.bind((error: Error) => invokeCallback(onInterrupted, error)),
     });
-    await watch.attach(this.#connection?.isUsable ? this.#connection : await this.#reconnect());
+    await this.#requests.repeat(async () =>
+      watch.attach(this.#connection?.isUsable ? this.#connection : await this.#reconnect()),
+    );
     return watch;
   }
 
   /** Ends the watches, waits for in-flight requests, and then closes the connection. */
   async close(): Promise<void> {
     this.#closing.abort();
+    this.#requests.close();
     this.#backgroundAttempt?.abort();
     // A failure to connect is reported to the requests that are waiting for the connection.
     if (this.#connecting) await this.#connecting.catch(() => undefined);
@@ -332,18 +345,25 @@ export class NativeClient implements AsyncDisposable {
     exchange: Exchange<Request, Reply>,
     request: DeepPartial<Request>,
   ): Promise<Reply> {
-    if (this.#connection?.isUsable) return this.#connection.send(exchange, request);
-    return this.#reconnectAndSend(exchange, request);
+    return this.#requests.send(exchange, request);
   }
 
   async #reconnectAndSend<Request, Reply>(
     exchange: Exchange<Request, Reply>,
     request: DeepPartial<Request>,
+    attempt: Attempt | undefined,
   ): Promise<Reply> {
     // Copy the request, because the caller may reuse its buffers while the client connects.
     const { requests } = exchange;
-    const copy = requests.decode(requests.encode(requests.fromPartial(request)).finish());
-    return (await this.#reconnect()).send(exchange, copy as DeepPartial<Request>);
+    const encoded = requests.encode(requests.fromPartial(request)).finish();
+    if (attempt) attempt.encoded = encoded;
+    const copy = requests.decode(encoded) as DeepPartial<Request>;
+    return (await this.#reconnect()).send(exchange, copy, attempt);
+  }
+
+  /** Returns a connection for background work, which `close` does not wait for. */
+  async #resume(): Promise<ClientConnection> {
+    return this.#connection?.isUsable ? this.#connection : this.#reconnect("resume");
   }
 
   /**

@@ -4,12 +4,14 @@
 
 import { anySignal, orAborted } from "../../base/async/abort.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { delay, settlesWithin } from "../../io/time/delay.ts";
-import { maxCheckMs, quietMs } from "../../io/time/failover-timing.ts";
+import { delay, settlesWithin, waitAtMost } from "../../io/time/delay.ts";
+import { maxCheckMs, maxReachMs, quietMs } from "../../io/time/failover-timing.ts";
 import type { ClientConnection } from "./client-connection.ts";
 import { exchanges } from "./exchanges.ts";
+import { isRefusal } from "./refused-requests.ts";
 
 /** Connects to one member and logs in. */
 export type Opener = (signal: AbortSignal | undefined) => Promise<ClientConnection>;
@@ -23,8 +25,10 @@ export interface MonitorDependencies {
 
 /** How long one member may take before the next one is tried in parallel. */
 const staggerMs = 250;
+/** How soon a member that was unavailable is tried again, while another one has yet to answer. */
+const retryMs = 1_000;
 
-/** Connects to the first member that is serving. If none is, rejects with the first one's error. */
+/** Connects to the first member that is serving. If none is, rejects with a refusal or the first error. */
 export async function openServing(
   openers: readonly Opener[],
   outer: AbortSignal | undefined,
@@ -44,17 +48,26 @@ export async function openServing(
     return [connection, open];
   };
   const attempts: Promise<[ClientConnection, Opener]>[] = [];
+  const retried = withResolvers<[ClientConnection, Opener]>();
+  const retry = async (open: Opener, error: unknown): Promise<void> => {
+    if (!(error instanceof StatusError) || error.code !== Status.UNAVAILABLE) return;
+    await delay(systemClock, retryMs, signal);
+    if (!signal.aborted) attempt(open).then(retried.resolve, (next) => retry(open, next));
+  };
   try {
     for (const open of openers) {
       const started = attempt(open);
       attempts.push(started);
+      started.catch((error: unknown) => retry(open, error));
       await settlesWithin(systemClock, staggerMs, orAborted(started, signal));
       if (signal.aborted) break;
     }
-    return await Promise.any(attempts);
+    return await Promise.race([retried.promise, Promise.any(attempts)]);
   } catch (error) {
-    throw (error as AggregateError).errors[0];
+    const { errors } = error as AggregateError;
+    throw errors.find(isRefusal) ?? errors[0];
   } finally {
+    decided.abort();
     dispose();
   }
 }
@@ -71,8 +84,11 @@ export function monitor(connection: ClientConnection, dependencies: MonitorDepen
       const isSilent = connection.isWaiting && receivedMs === connection.link.receivedMs;
       silentMs = isSilent ? silentMs + patienceMs : 0;
       if (!isSilent || (!connection.hasPendingRequests && silentMs < quietMs)) continue;
-      const replacement = await findReplacement(connection, patienceMs, dependencies.rivals);
-      if (replacement) return dependencies.onMove(...replacement);
+      const search = findReplacement(connection, patienceMs, dependencies.rivals).then(
+        (replacement) => replacement && dependencies.onMove(...replacement),
+      );
+      // A slow search continues beside the next one, because the other members may be far away.
+      await waitAtMost(systemClock, patienceMs + maxCheckMs, search);
       silentMs = 0;
     }
   });
@@ -93,7 +109,7 @@ async function findReplacement(
   );
   // The answer may be queued behind a large reply.
   if (!hasFailed && receivedMs !== connection.link.receivedMs) return undefined;
-  const limit = systemClock.setTimer(maxCheckMs, () => recovered.abort(), { unref: true });
+  const limit = systemClock.setTimer(maxReachMs, () => recovered.abort(), { unref: true });
   const { signal, dispose } = anySignal([recovered.signal, connection.ending]);
   // If no other member is serving either, the client stays and checks again.
   const replacement = await openServing(rivals, signal).catch(() => undefined);
