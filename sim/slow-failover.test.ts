@@ -209,6 +209,13 @@ describe("renewals succeed", () => {
     await expectRenewals(leader, 130, 1200);
   });
 
+  it("without queueing for a round trip if a follower forwards many of them", async () => {
+    const [leader, follower] = await start(3);
+    await grant(leader, 5);
+    await slowLinks(850);
+    await expectRenewals(follower, 25, 2200);
+  });
+
   it.each([
     ["needs more than an election timeout", 1800, () => 1500],
     ["is lost", 1500, (sent: number) => (sent <= 2 ? 60_000 : 0)],

@@ -33,13 +33,15 @@ const maxSingleRenewals = 8;
 export class LeaseCalls {
   readonly leader: LeaseLeader;
   readonly #dependencies: LeaseCallsDependencies;
-  readonly #promptQueue = this.#createQueue(false);
-  readonly #logQueue = this.#createQueue(true);
+  readonly #promptQueue: RenewalQueue;
+  readonly #logQueue: RenewalQueue;
   /** The last term whose leader turned out to be etcd or an earlier release. */
   #termWithoutBatches = 0;
 
   constructor(dependencies: LeaseCallsDependencies) {
     this.#dependencies = dependencies;
+    this.#promptQueue = this.#createQueue(false);
+    this.#logQueue = this.#createQueue(true);
     this.leader = new LeaseLeader(dependencies);
   }
 
@@ -76,7 +78,7 @@ export class LeaseCalls {
   }
 
   #createQueue(waitsForLog: boolean): RenewalQueue {
-    return new RenewalQueue((ids, deadlineMs) =>
+    return new RenewalQueue(this.#dependencies.clock, (ids, deadlineMs) =>
       this.#callLeader(
         () => this.leader.renew(ids, waitsForLog),
         (urls, timeoutMs) => this.#forward({ kind: "renew", ids, waitsForLog }, urls, timeoutMs),

@@ -1,7 +1,8 @@
 // Collects renewals into batches. The renewals of one turn of the event loop share a batch, and so do
-// those that arrive while the maximum number of batches is in flight.
+// those that arrive while many batches are in flight.
 
 import { withResolvers } from "../../../base/async/with-resolvers.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { maxRenewalsPerMessage } from "../../../wire/lease-messages.ts";
 
@@ -17,16 +18,22 @@ interface Batch {
 }
 
 /** On a follower, each batch in flight occupies a connection to the leader. */
-const maxInFlight = 16;
+const maxInFlight = 64;
+/** Beyond this many, one batch starts every `paceMs`. On a slow link, it would wait a whole round trip. */
+const maxUnpaced = 16;
+const paceMs = 100;
 /** Further renewals fail with `too many requests`. */
 const maxQueued = 256;
 
 export class RenewalQueue {
   readonly #send: SendBatch;
   readonly #queued: Batch[] = [];
+  readonly #clock: Clock;
   #inFlight = 0;
+  #isPacing = false;
 
-  constructor(send: SendBatch) {
+  constructor(clock: Clock, send: SendBatch) {
+    this.#clock = clock;
     this.#send = send;
   }
 
@@ -44,8 +51,19 @@ export class RenewalQueue {
     return batch.promise.then((results) => results[at] as number);
   }
 
-  #sendNext(): void {
-    const batch = this.#inFlight < maxInFlight ? this.#queued.shift() : undefined;
+  #pace(): void {
+    if (this.#isPacing || this.#queued.length === 0) return;
+    this.#isPacing = true;
+    const onTimer = () => {
+      this.#isPacing = false;
+      this.#sendNext(maxInFlight);
+    };
+    this.#clock.setTimer(paceMs, onTimer, { unref: true });
+  }
+
+  #sendNext(limit = maxUnpaced): void {
+    const batch = this.#inFlight < limit ? this.#queued.shift() : undefined;
+    this.#pace();
     if (batch === undefined) return;
     this.#inFlight++;
     void this.#send(batch.ids, batch.deadlineMs)
