@@ -60,7 +60,7 @@ test("sends a bounded number of rounds to a silent leader, and none after the re
   for (let nowMs = 0; nowMs < 7000; nowMs++) if (read("a", nowMs).context) rounds++;
   expect(rounds).toBeLessThanOrEqual(56);
   expect(metrics.repeatedReadRounds.value).toBe(11);
-  reads.failOlderThan(7000, () => EtcdErrors.timeout);
+  reads.failWhere(() => true, EtcdErrors.timeout);
   expect([reads.lastRound, reads.nextRequest(9000)]).toEqual([undefined, undefined]);
 });
 
@@ -78,6 +78,6 @@ test("keeps a read that a failed reader adds", () => {
   const { reads, answer, results } = open();
   const again = { onReadable: () => results.push("again"), fail() {} };
   reads.add({ onReadable() {}, fail: () => reads.add(again, 1) }, 0);
-  reads.failOlderThan(0, () => EtcdErrors.timeout);
+  reads.timeOut({ nowMs: 7000, timeoutMs: 7000, sparesConfirmed: false }, () => EtcdErrors.timeout);
   expect(answer(reads.nextRequest(1))).toEqual(["again"]);
 });

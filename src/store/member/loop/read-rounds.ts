@@ -55,6 +55,12 @@ interface ConfirmedRound extends Round {
   readonly index: number;
 }
 
+interface TimeLimit {
+  readonly nowMs: number;
+  readonly timeoutMs: number;
+  readonly sparesConfirmed: boolean;
+}
+
 type RoundCounters = Record<"repeatedReadRounds" | "failedReadRounds", Counter>;
 
 /** Longest gap between rounds while a read is unconfirmed, since requests and answers can be lost. */
@@ -77,6 +83,7 @@ export class ReadRounds {
   #waiting = 0;
   #rounds = 0;
   #hasLeaderChanged = false;
+  #timedOutMs = Number.NEGATIVE_INFINITY;
   #retryCountedMs = Number.NEGATIVE_INFINITY;
 
   constructor(maxWaiters: number, ids: RequestIds, counters: RoundCounters) {
@@ -159,15 +166,24 @@ export class ReadRounds {
     return oldest !== undefined && oldest.number <= round;
   }
 
-  /** Fails all reads that started at or before `startedMs`. */
-  failOlderThan(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
-    if (this.oldestMs <= startedMs) this.#fail((one) => one.startedMs <= startedMs, errorFor);
-  }
-
-  /** Does the same, but lets the reads that the leader has confirmed wait for their index. */
-  failUnconfirmed(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
-    if (this.oldestMs <= startedMs)
-      this.#fail((one) => one.startedMs <= startedMs, errorFor, [this.#inFlight]);
+  /**
+   * Applies etcd's time limit. The reads that arrive behind a waiting one get the whole limit again once
+   * that one has failed. With `sparesConfirmed`, a read that the leader has confirmed has no limit.
+   */
+  timeOut(
+    { nowMs, timeoutMs, sparesConfirmed }: TimeLimit,
+    errorFor: (startedMs: number) => EtcdError,
+  ): void {
+    const unconfirmed = this.#inFlight[0]?.waiters ?? this.#queued;
+    const oldestMs = sparesConfirmed ? (unconfirmed[0]?.startedMs ?? nowMs) : this.oldestMs;
+    const sinceMs = Math.max(oldestMs, this.#timedOutMs);
+    if (nowMs - sinceMs < timeoutMs) return;
+    this.#timedOutMs = nowMs;
+    this.#fail(
+      (one) => one.startedMs <= sinceMs,
+      errorFor,
+      sparesConfirmed ? [this.#inFlight] : undefined,
+    );
   }
 
   /** Fails the chosen reads. The others keep waiting in their rounds. */

@@ -12,10 +12,7 @@ import { VersionMonitor } from "../membership/cluster-version.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 
-/**
- * Election timeouts that a lease call waits for a quorum. By then the other members have replaced a
- * leader that they cannot reach.
- */
+/** Election timeouts after which the other members have replaced a leader that they cannot reach. */
 const electionTimeoutsToConfirm = 2;
 
 export interface ClusterServices {

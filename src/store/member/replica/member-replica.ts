@@ -390,7 +390,7 @@ export class MemberReplica implements Replica {
     if (!this.#failure) await this.#pipeline.drain.wait({ hasClients: this.#ready });
     for (const tick of this.#ticks) tick.cancel();
     this.#loop.stop();
-    this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
+    this.#failRequests();
     await this.#dependencies.transport.close();
     await Promise.all([this.#dependencies.puller?.close(), this.#dependencies.snapshots.close()]);
     await this.#dependencies.scrubber.stop();
@@ -485,7 +485,7 @@ export class MemberReplica implements Replica {
     this.#serving = false;
     this.#ready = false;
     this.#loop.stop();
-    this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
+    this.#failRequests();
     this.#pipeline.drain.cancel();
     void this.#dependencies.scrubber.stop();
     this.#leadership.fail(error);
@@ -494,7 +494,7 @@ export class MemberReplica implements Replica {
 
   #onApplied(): void {
     const { stall } = this.#dependencies.containment;
-    if (stall) this.#reads.failOlderThan(Number.POSITIVE_INFINITY, () => stall.error);
+    if (stall) this.#reads.failWhere(() => true, stall.error);
     const { term } = this.#raw;
     const leads = this.isLeader && this.#dependencies.stateMachine.appliedTerm === term;
     if (leads && this.#leadership.establishedTerm !== term) {
@@ -509,19 +509,26 @@ export class MemberReplica implements Replica {
   #tick(): void {
     if (this.#failure) return;
     // Time out old requests. A proposal that the Raft core has accepted may still be applied.
-    const startedMs = this.#clock.now() - this.#options.requestTimeoutMs;
-    this.#failRequests(startedMs, (startMs) => this.#leadership.timeoutError(startMs));
+    const [nowMs, timeoutMs] = [this.#clock.now(), this.#options.requestTimeoutMs];
+    const errorFor = (startedMs: number) => this.#leadership.timeoutError(startedMs);
+    this.#failWrites(nowMs - timeoutMs, errorFor);
+    // The retry of a confirmed read would only get a later index.
+    this.#reads.timeOut(
+      { nowMs, timeoutMs, sparesConfirmed: this.#control.isCatchingUp },
+      errorFor,
+    );
     if (!this.#closing) this.#housekeeping.tick();
     this.#dependencies.containment.review();
   }
 
-  #failRequests(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
+  #failRequests(): void {
+    this.#failWrites(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
+    this.#reads.failWhere(() => true, EtcdErrors.stopped);
+  }
+
+  #failWrites(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
     this.#proposals.failOlderThan(startedMs, errorFor);
     this.#pipeline.applier.lateReplies.failOlderThan(startedMs, errorFor);
     this.#pipeline.writes.failOlderThan(startedMs, errorFor);
-    // As in etcd, a confirmed read has no time limit. Its retry would only get a later index.
-    if (!this.isStopped && this.#control.isCatchingUp)
-      this.#reads.failUnconfirmed(startedMs, errorFor);
-    else this.#reads.failOlderThan(startedMs, errorFor);
   }
 }
