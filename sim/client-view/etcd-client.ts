@@ -62,9 +62,12 @@ export class EtcdClient {
     }
   }
 
-  /** Watches all keys from the first revision on. Resolves when the watch ends for good, but rejects for a lost leader. */
-  async watch(onEvent: (event: Event) => void, { requiresLeader = false } = {}): Promise<void> {
-    const value = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), startRevision: 1 };
+  /** Watches the keys from `key` on, since the first revision. Resolves when the watch ends for good, but rejects for a lost leader. */
+  async watch(
+    onEvent: (event: Event) => void,
+    { requiresLeader = false, key = Buffer.of(0) } = {},
+  ): Promise<void> {
+    const value = { key, rangeEnd: Uint8Array.of(0), startRevision: 1 };
     while (!this.#isClosed) {
       const { handle, ended } = this.#open("Watch/Watch", requiresLeader, (message) => {
         for (const event of WatchResponse.decode(message).events) {

@@ -7,7 +7,7 @@ import { Channel } from "../../src/rpc/grpc/client/channel.ts";
 import { putCommand } from "../../src/store/member/testing/member-world.ts";
 import { EtcdErrors } from "../../src/wire/errors.ts";
 import { KeyValue } from "../../src/wire/generated/kv.ts";
-import { PutRequest, RangeRequest } from "../../src/wire/generated/rpc.ts";
+import { CompactionRequest, PutRequest, RangeRequest } from "../../src/wire/generated/rpc.ts";
 import { ClientNetwork } from "../client/client-network.ts";
 import { replaceGlobals } from "../client/process-globals.ts";
 import type { Machine } from "../machine.ts";
@@ -46,9 +46,9 @@ async function start(size = 3) {
   await cluster.pass(500);
   const inject = (fault: keyof typeof memberFaults) => {
     memberFaults[fault].inject(sick, { cluster, network });
-    leader.replica?.proposeAsync(...putCommand("other", "value")).catch(() => {});
+    leader.replica?.proposeAsync(...putCommand("busy", "value")).catch(() => {});
   };
-  return { cluster, sick, go, plain, balanced, inject };
+  return { cluster, leader, sick, go, plain, balanced, inject };
 }
 
 function observe(call: Promise<unknown>) {
@@ -130,6 +130,42 @@ it.each([
   heal(sick, cluster);
   await cluster.pass(2000);
   expect(watch.outcome).toBe(outcome);
+});
+
+it.each(["hungDisk", "cutOff"] as const)(
+  "a watch that has been quiet since a compaction survives %s",
+  async (fault) => {
+    const { cluster, leader, sick, go, inject } = await start();
+    let events = 0;
+    void go.watch(() => events++, { key });
+    await cluster.pass(100);
+    for (const value of "abc") void leader.replica?.proposeAsync(...putCommand("busy", value));
+    await cluster.pass(100);
+    void go.call(
+      "KV/Compact",
+      CompactionRequest.encode({ revision: 4, physical: false }).finish(),
+      "write",
+    );
+    await cluster.pass(500);
+    inject(fault);
+    await cluster.pass(3000);
+    heal(sick, cluster);
+    void go.call("KV/Put", put, "write");
+    await cluster.pass(2000);
+    expect(events).toBe(1);
+  },
+);
+
+it("a read that arrives behind another one gets etcd's timeout after it", async () => {
+  const { cluster, sick, plain, inject } = await start();
+  inject("cutOff");
+  const first = observe(plain.rawUnary("/etcdserverpb.KV/Range", get));
+  await cluster.pass(500);
+  const second = observe(plain.rawUnary("/etcdserverpb.KV/Range", get));
+  await cluster.pass(11_000);
+  heal(sick, cluster);
+  await cluster.pass(2000);
+  expect([first.outcome, second.outcome]).toEqual([expect.stringContaining("timed out"), "ok"]);
 });
 
 it("a plain gRPC client leaves a member whose WAL is full, as it leaves an etcd that has exited", async () => {

@@ -96,7 +96,8 @@ export class ClientNetwork {
     const clock = new MemberClock(this.#cluster.queue, machine.life, machine.time);
     const { electionTimeoutMs } = config.member;
     const guard = new ClusterGuard({ clock, electionTimeoutMs, replica: () => replica });
-    const serviceGuard = new ServiceGuard(config.member, { replica, clock });
+    const watch = new WatchService(config.watch, { replica, clock, callers: anyCaller });
+    const serviceGuard = new ServiceGuard(config.member, { replica, clock, watch });
     const writeOrder = new WriteOrder();
     const admission = new InFlight(config.inFlight);
     const links = new WeakMap<object, Link>();
@@ -117,7 +118,7 @@ export class ClientNetwork {
     if (!this.#keepsOrder) this.#reorder(grpc, clock);
     const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges), writeOrder };
     new KvService(replica, kvOptions, anyCaller).register(grpc);
-    new WatchService(config.watch, { replica, clock, callers: anyCaller }).register(grpc);
+    watch.register(grpc);
     new LeaseService(replica, clock, anyCaller).register(grpc);
     grpc.addService(ClusterDefinition, new ClusterService(replica, anyCaller));
     this.onServer(grpc, clock);

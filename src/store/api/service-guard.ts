@@ -24,10 +24,12 @@ import { isRepeated, repetitionOf } from "../../wire/repeated-calls.ts";
 import type { Replica } from "../member/replica/replica.ts";
 import { LocalCall } from "./gateway/local-call.ts";
 import { rulesOf } from "./rpc-methods.ts";
+import type { WatchService } from "./watch/watch-service.ts";
 
 export interface ServiceGuardDependencies {
-  readonly replica: Pick<Replica, "service" | "leaderlessSinceMs">;
+  readonly replica: Pick<Replica, "service" | "store" | "leaderlessSinceMs">;
   readonly clock: Clock;
+  readonly watch: Pick<WatchService, "unresumableCalls">;
 }
 
 /** etcd's client reopens a keep-alive stream after 500 ms, and etcdctl gives a connection 2 s. */
@@ -49,14 +51,20 @@ export class ServiceGuard implements ServerInterceptor {
 
   constructor(
     options: { readonly electionTimeoutMs: number },
-    { replica, clock }: ServiceGuardDependencies,
+    { replica, clock, watch }: ServiceGuardDependencies,
   ) {
     this.#leaderWaitMs = electionsToWait * options.electionTimeoutMs;
     this.#replica = replica;
     this.#clock = clock;
     replica.service.subscribe(() => {
       this.#changedMs = clock.now();
-      for (const call of this.#calls) if (this.#refusesMethod(call)) call.failCall(outOfService);
+      // A watch whose revision is compacted would end for good, whereas it only waits on etcd.
+      const mayWait = replica.service.refused === "repeated";
+      const spared = new Set<ServerCall>(
+        mayWait ? watch.unresumableCalls(replica.store.compactRevision) : [],
+      );
+      for (const call of this.#calls)
+        if (this.#refusesMethod(call) && !spared.has(call)) call.failCall(outOfService);
     });
   }
 

@@ -120,7 +120,8 @@ export function memberServices(
   const tracing = memberTracing(config.tracing, log);
   const causeOfFailure = (text: string) => causeOf(text, replica, config);
   const writeOrder = new WriteOrder();
-  const serviceGuard = new ServiceGuard(config.member, { replica, clock });
+  const watch = new WatchService(config.watch, { replica, clock, callers });
+  const serviceGuard = new ServiceGuard(config.member, { replica, clock, watch });
   const guards = [
     serviceGuard,
     guard,
@@ -154,7 +155,6 @@ export function memberServices(
     turnClock,
     beforeFailure: serviceGuard.beforeFailure,
   });
-  const watch = new WatchService(config.watch, { replica, clock, callers });
   const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges), writeOrder };
   new KvService(replica, kvOptions, callers).register(grpc);
   watch.register(grpc);

@@ -57,6 +57,8 @@ export class Subscription implements WatchSink {
    * progress notification. The tests of Kubernetes' watch cache fail if they get such a needless one.
    */
   lastEventRevision = 0;
+  /** The revision from which the client would resume this watch on another stream. */
+  resumeRevision = 0;
   watcher: Watcher | undefined;
   /** The row that counts this watch's events. */
   row: LoadRow | undefined;
@@ -92,6 +94,7 @@ export class Subscription implements WatchSink {
     stream.activity?.countEvents(this, run.startOf(to) - run.startOf(from));
     this.isQuiet = false;
     this.lastEventRevision = run.revisions[to - 1] as number;
+    this.resumeRevision = this.lastEventRevision + 1;
     return true;
   }
 
@@ -119,6 +122,7 @@ export class Subscription implements WatchSink {
       stream.responses.continueResponse(run, 0, run.sizeBytes);
     else stream.abort(lostWhileSending);
     this.isQuiet = false;
+    this.resumeRevision = run.lastRevision;
     if (isLast) this.#release();
     return true;
   }

@@ -137,6 +137,11 @@ export class WatchService {
   readonly watches = (): StreamWatches[] =>
     [...this.#streams.keys()].flatMap((stream) => stream.watches ?? []);
 
+  /** Returns the calls with a watch that has been quiet since before this compaction. */
+  unresumableCalls(compactRevision: number): RawStreamCall[] {
+    return [...this.#streams.keys()].flatMap((one) => one.callIfUnresumable(compactRevision) ?? []);
+  }
+
   /** Whether authentication is enabled, so that watches need a permission check. */
   get isAuthEnabled(): boolean {
     return this.#dependencies.replica.auth.enabled;

@@ -92,6 +92,12 @@ export class WatchStream implements RawStreamHandler {
     return this.activity && { caller: this.activity.caller, count, keys: this.#keys() };
   }
 
+  /** Returns the call if its client could not resume every watch after this compaction. */
+  callIfUnresumable(compactRevision: number): RawStreamCall | undefined {
+    const isLost = ({ resumeRevision }: Subscription) => resumeRevision < compactRevision;
+    return [...this.#subscriptions.values()].some(isLost) ? this.#call : undefined;
+  }
+
   onMessage(message: Buffer, start: number, end: number): void {
     request.read(message, start, end);
     this.activity?.countWatchRequest(request.kind === "create" ? request : undefined, end - start);
@@ -235,6 +241,7 @@ export class WatchStream implements RawStreamHandler {
     const revision = this.#service.hub.progressRevision(this.#watchers());
     if (revision !== undefined && !this.isFull) {
       this.#isProgressRequested = false;
+      for (const one of this.#subscriptions.values()) one.resumeRevision = revision + 1;
       this.responses.writeFields(
         this.#service.headerField(revision),
         encodeIdField(noWatchId),
@@ -271,6 +278,7 @@ export class WatchStream implements RawStreamHandler {
     // This delivers the pending events, so the watcher may no longer be quiet afterwards.
     const revision = this.#service.hub.progressRevision([subscription.watcher as Watcher]);
     if (revision === undefined || (mustBeQuiet && !subscription.isQuiet)) return;
+    subscription.resumeRevision = revision + 1;
     this.responses.writeFields(this.#service.headerField(revision), subscription.idField, empty);
   }
 
@@ -325,6 +333,7 @@ export class WatchStream implements RawStreamHandler {
     }
     const id = request.watchId === 0 ? this.#takeId() : request.watchId;
     const subscription = new Subscription(this, id, request.progressNotify, request.fragment);
+    subscription.resumeRevision = request.startRevision || this.#service.hub.currentRevision;
     this.#subscriptions.set(id, subscription);
     const spec = {
       key,

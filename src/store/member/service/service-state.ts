@@ -87,7 +87,14 @@ export interface ServiceStateDependencies extends Pick<PeerReportsDependencies, 
 /** The view of the state that the API has. */
 export type ServiceStatus = Pick<
   ServiceState,
-  "fault" | "problem" | "sendsAway" | "refuses" | "subscribe" | "isPeerUnable" | "isVoterOut"
+  | "fault"
+  | "problem"
+  | "sendsAway"
+  | "refused"
+  | "refuses"
+  | "subscribe"
+  | "isPeerUnable"
+  | "isVoterOut"
 >;
 
 /** These times are in election timeouts, of at least one second each. */
