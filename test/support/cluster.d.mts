@@ -37,6 +37,7 @@ export interface PeerNetwork {
   setRule(from: string, to: string, rule: LinkRule): void;
   separate(a: string, b: string, mode?: LinkRule["mode"]): void;
   partition(groups: readonly (readonly string[])[], mode?: LinkRule["mode"]): void;
+  identifyProcesses(members: readonly Member[]): Promise<void>;
   heal(): void;
 }
 

@@ -1,7 +1,7 @@
 // Injects network faults between the members of a test cluster. A TCP proxy sits in front of each
 // member's peer port, and each direction between two members has a rule. The dialing member is
 // identified by the X-Server-From header. Until a connection has carried that header, which probes
-// and version requests lack, it counts as coming from "?".
+// and version requests lack, it counts as coming from "?", unless `identifyProcesses` was called.
 //
 // A rule has one of these modes:
 //
@@ -11,6 +11,7 @@
 // - drop: bytes are discarded, and the connection is closed when the rule changes.
 // - cut: existing and new connections are closed.
 import { createServer, connect as dial } from "node:net";
+import { findSocketOwner } from "./socket-owner.mjs";
 
 const open = { mode: "open" };
 const maxHeadBytes = 16 * 1024;
@@ -22,6 +23,7 @@ export class PeerNetwork {
   #connections = new Set();
   #servers = [];
   #nameOfId = new Map();
+  #processes = [];
 
   /** Listens on a loopback `port` and forwards connections to member `name` at `targetPort`. */
   async addProxy(name, port, targetPort) {
@@ -36,6 +38,25 @@ export class PeerNetwork {
   /** Registers a member's id (a bigint), so that rules can match its connections. */
   identify(id, name) {
     this.#nameOfId.set(id.toString(16), name);
+  }
+
+  /**
+   * Identifies connections without the header by the member's process, which needs Linux. Without
+   * this, the lease renewals that etcd forwards to its leader escape the rules of their sender.
+   * @param {{ id: bigint, pid: number | undefined }[]} members
+   */
+  async identifyProcesses(members) {
+    this.#processes = members;
+    for (const connection of [...this.#connections]) await connection.identifyProcess();
+  }
+
+  get knowsProcesses() {
+    return this.#processes.length > 0;
+  }
+
+  /** Resolves to the hexadecimal id of the member whose process dialed `socket`, or "". */
+  async dialerOf(socket) {
+    return (await findSocketOwner(socket, this.#processes))?.id.toString(16) ?? "";
   }
 
   nameOf(hexId) {
@@ -114,7 +135,7 @@ class ProxiedConnection {
   }
 
   /** Buffers the first request's headers, which identify the dialer, and then connects upstream. */
-  #onHead(chunk) {
+  async #onHead(chunk) {
     this.#head.push(chunk);
     this.#headBytes += chunk.length;
     const head = Buffer.concat(this.#head);
@@ -123,9 +144,20 @@ class ProxiedConnection {
     this.#client.removeAllListeners("data");
     this.#client.removeAllListeners("end");
     this.#identify(head);
+    if (this.#dialerId === "" && this.#network.knowsProcesses) {
+      this.#client.pause();
+      await this.identifyProcess();
+      if (this.#isClosed) return;
+      this.#client.resume();
+    }
     // A member reuses the connection of an anonymous request for Raft messages.
     this.#client.on("data", (later) => this.#identify(later));
     this.#connect(head);
+  }
+
+  async identifyProcess() {
+    const id = this.#dialerId || (await this.#network.dialerOf(this.#client));
+    this.#dialerId ||= id;
   }
 
   #identify(bytes) {
