@@ -1,7 +1,9 @@
 // Runs a real Kubernetes API server from conda-forge on loopback, for tests and benchmarks.
+import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Agent, request } from "node:https";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -17,8 +19,25 @@ export function installApiServer() {
 }
 
 /**
+ * Like `startApiServer`, with a self-signed certificate and for members without TLS.
+ * @param {string[]} endpoints
+ * @param {(cleanup: () => unknown) => void} defer
+ */
+export function startApiServerOn(endpoints, defer) {
+  const folder = mkdtempSync(join(tmpdir(), "portal-api-server-"));
+  defer(() => rmSync(folder, { recursive: true }));
+  const [cert, key] = [join(folder, "server.crt"), join(folder, "server.key")];
+  const words =
+    "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=server -addext subjectAltName=IP:127.0.0.1";
+  execFileSync("openssl", [...words.split(" "), "-out", cert, "-keyout", key], { stdio: "pipe" });
+  const etcdFlags = { "etcd-servers": endpoints.map((endpoint) => `http://${endpoint}`).join() };
+  return startApiServer({ folder, cert, key, ca: cert, etcdFlags }, defer);
+}
+
+/**
  * Starts an API server with the PEM files `cert` and `key`, which `ca` has signed, and passes its
  * cleanups to `defer`. Resolves to a function that sends it a request and returns the body.
+ * The function's `stream` returns the unread response instead, and its `server` is the process.
  */
 export async function startApiServer({ folder, cert, key, ca, etcdFlags }, defer) {
   const [port] = await freePorts(1);
@@ -48,12 +67,14 @@ export async function startApiServer({ folder, cert, key, ca, etcdFlags }, defer
   const agent = new Agent({ keepAlive: true, ca: readFileSync(ca) });
   defer(() => agent.destroy());
   const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
-  const call = async (method, path, body) => {
-    const response = await new Promise((resolve, reject) => {
+  const stream = (method, path, body) =>
+    new Promise((resolve, reject) => {
       request({ host: "127.0.0.1", port, method, path, agent, headers }, resolve)
         .on("error", reject)
         .end(body && JSON.stringify(body));
     });
+  const call = async (method, path, body) => {
+    const response = await stream(method, path, body);
     const reply = await text(response);
     if (response.statusCode >= 300) throw new Error(`${method} ${path} failed: ${reply}`);
     return reply;
@@ -67,5 +88,5 @@ export async function startApiServer({ folder, cert, key, ca, etcdFlags }, defer
       await sleep(100);
     }
   }
-  return call;
+  return Object.assign(call, { stream, server: child });
 }

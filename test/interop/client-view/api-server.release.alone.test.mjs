@@ -1,17 +1,13 @@
 // Checks that a real Kubernetes API server with all three endpoints returns no error while one
 // member's disk is full.
-import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../../support/cluster.mjs";
 import { prepareLoopDisks } from "../../support/loop-disk.mjs";
 import { electionFlags } from "../../support/stretch.ts";
 import { until } from "../../support/until.mjs";
-import { configMaps, installApiServer, startApiServer } from "../api-server.mjs";
+import { configMaps, installApiServer, startApiServerOn } from "../api-server.mjs";
 
 const roundsPerPhase = 60;
 /** This exceeds the space that a member has preallocated or holds in reserve. */
@@ -31,7 +27,7 @@ test.for(["follower", "leader"])(
       hasProxies: false,
     });
     onTestFinished(() => cluster.stop());
-    const load = startLoad(await startApiServerOn(cluster));
+    const load = startLoad(await startApiServerOn(cluster.endpoints, onTestFinished));
     await load.expectNoErrors("on healthy disks");
 
     const full = await cluster[role]();
@@ -50,17 +46,6 @@ test.for(["follower", "leader"])(
     await load.expectNoErrors("once the member can store nothing more");
   },
 );
-
-function startApiServerOn({ endpoints }) {
-  const folder = mkdtempSync(join(tmpdir(), "portal-api-server-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const [cert, key] = [join(folder, "server.crt"), join(folder, "server.key")];
-  const request =
-    "req -x509 -newkey rsa:2048 -nodes -subj /CN=server -addext subjectAltName=IP:127.0.0.1";
-  execFileSync("openssl", [...request.split(" "), "-out", cert, "-keyout", key], { stdio: "pipe" });
-  const etcdFlags = { "etcd-servers": endpoints.map((endpoint) => `http://${endpoint}`).join() };
-  return startApiServer({ folder, cert, key, ca: cert, etcdFlags }, onTestFinished);
-}
 
 /** Takes ConfigMaps through their life. The list is served from the cache, and so needs a live watch. */
 function startLoad(call) {
