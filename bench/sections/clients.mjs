@@ -22,7 +22,11 @@ export async function run({ server, record }) {
   const observeAll = async (areFloods) => {
     for (const [name, fault] of Object.entries(faults)) {
       if (Boolean(fault.isFlood) !== areFloods) continue;
-      const { errors: _, ...figures } = await observeFault(fault, { command: server.command });
+      const {
+        errors: _,
+        slowestOtherMs: __,
+        ...figures
+      } = await observeFault(fault, { command: server.command });
       record(name, figures);
     }
   };

@@ -2,10 +2,13 @@
 //
 //     inject(scene)    causes the fault; `scene` has `cluster`, `leader`, `follower` and `signal`
 //     losesCalls       true if the calls in flight on the faulty member may fail
+//     strandsWrites    true if the writes in flight wait for the request timeout, and then fail
 //     needsProxies     true if peer traffic must pass through the cluster's `network`
 //     isFlood          true if the fault needs objects to list, and uses all the CPU time it can get
 import { fork } from "node:child_process";
 import { once } from "node:events";
+
+const objects = { count: 20_000, perTransaction: 100, value: Buffer.alloc(500, "v") };
 
 export const faults = {
   None: { inject: () => {} },
@@ -21,13 +24,24 @@ export const faults = {
   "Another client floods costly writes": flood("writes"),
 };
 
+/** Writes the objects that a flood lists. */
+export async function createObjects({ client }) {
+  const { count, perTransaction, value } = objects;
+  for (let first = 0; first < count; first += perTransaction) {
+    const success = Array.from({ length: perTransaction }, (_, at) => ({
+      request: { $case: "requestPut", value: { key: Buffer.from(`objects/${first + at}`), value } },
+    }));
+    await client.call("txn", { success });
+  }
+}
+
 /** Silently holds the member's peer traffic. Its clients can still reach it. */
 function cutOff(role) {
   const inject = ({ cluster, [role]: { name } }) => {
     // The network calls a sender "?" if its request, such as a probe, does not name it.
     cluster.network.partition([[name], ["?", ...cluster.names.filter((other) => other !== name)]]);
   };
-  return { inject, losesCalls: true, needsProxies: true };
+  return { inject, losesCalls: true, strandsWrites: true, needsProxies: true };
 }
 
 function flood(kind) {

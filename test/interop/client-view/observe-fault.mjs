@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { startCluster } from "../../support/cluster.mjs";
 import { until } from "../../support/until.mjs";
 import { binary } from "../binaries.mjs";
+import { createObjects } from "./faults.mjs";
 
 /** Each application has one call in flight, one watch and one lease. */
 export const applicationCount = 6;
@@ -16,7 +17,6 @@ const leaseTtlMs = 6_000;
 const faultMs = 8_000;
 const callTimeoutMs = 10_000;
 const warmUpCalls = 200;
-const objects = { count: 20_000, perTransaction: 100, value: Buffer.alloc(500, "v") };
 
 /**
  * Resolves to the applications' report on one of `faults`. `command` starts a member and defaults to
@@ -74,14 +74,4 @@ function startApplications(endpoints, stretch) {
     },
     kill: () => child.kill(),
   };
-}
-
-async function createObjects({ client }) {
-  const { count, perTransaction, value } = objects;
-  for (let first = 0; first < count; first += perTransaction) {
-    const success = Array.from({ length: perTransaction }, (_, at) => ({
-      request: { $case: "requestPut", value: { key: Buffer.from(`objects/${first + at}`), value } },
-    }));
-    await client.call("txn", { success });
-  }
 }

@@ -56,7 +56,7 @@ func (app *application) openWatch(ctx context.Context) clientv3.WatchChan {
 func (app *application) call(ctx context.Context) {
 	op, next := clientv3.OpPut(app.key, "value"), clientv3.OpGet(app.key)
 	for ; ctx.Err() == nil; op, next = next, op {
-		app.measure(func(ctx context.Context) error {
+		app.measure(op.IsPut(), func(ctx context.Context) error {
 			_, err := app.client.Do(ctx, op)
 			return err
 		})
@@ -109,7 +109,7 @@ func (app *application) holdLease(ctx context.Context) {
 
 func (app *application) isRevoked() bool {
 	var response *clientv3.LeaseTimeToLiveResponse
-	err := app.measure(func(ctx context.Context) (err error) {
+	err := app.measure(false, func(ctx context.Context) (err error) {
 		response, err = app.client.TimeToLive(ctx, app.lease)
 		return err
 	})
@@ -117,7 +117,7 @@ func (app *application) isRevoked() bool {
 }
 
 // measure makes one call, and adds its duration and outcome to the report.
-func (app *application) measure(call func(context.Context) error) error {
+func (app *application) measure(isWrite bool, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), *callTimeout)
 	defer cancel()
 	started := time.Now()
@@ -125,6 +125,9 @@ func (app *application) measure(call func(context.Context) error) error {
 	app.findings.update(func(r *report) {
 		r.Calls++
 		r.SlowestCallMs = max(r.SlowestCallMs, time.Since(started).Milliseconds())
+		if err == nil || !isWrite {
+			r.SlowestOtherMs = max(r.SlowestOtherMs, time.Since(started).Milliseconds())
+		}
 		if err != nil {
 			r.FailedCalls++
 			r.Errors[err.Error()]++
@@ -143,6 +146,8 @@ type report struct {
 	LongestSilenceMs int64          `json:"longestSilenceMs"`
 	EventsOutOfOrder int            `json:"eventsOutOfOrder"`
 	LostLeases       int            `json:"lostLeases"`
+	// SlowestOtherMs is like SlowestCallMs, but leaves out the writes that failed.
+	SlowestOtherMs int64 `json:"slowestOtherMs"`
 }
 
 func (r *report) update(change func(*report)) {
