@@ -84,6 +84,7 @@ jobs:
           go-version: "1.26"
           cache-dependency-path: test/interop/go/*/go.sum
       - uses: mamba-org/setup-micromamba@v2
+      - uses: dtolnay/rust-toolchain@stable
       - run: apt-get update && apt-get install --yes iproute2
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --system --add safe.directory '*'

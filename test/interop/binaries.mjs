@@ -25,6 +25,7 @@ const modules = {
     etcdctl: "go.etcd.io/etcd/etcdctl/v3",
     etcdutl: "go.etcd.io/etcd/etcdutl/v3",
     bboltcheck: "./bboltcheck",
+    clientdriver: "./clientdriver",
     clientview: "./clientview",
     naming: "./naming",
     otlpcollector: "./otlpcollector",

@@ -6,6 +6,7 @@ import { installedFromLock } from "../platforms/downloads.mjs";
 import { ensureBinaries } from "./binaries.mjs";
 import { ensurePackages } from "./packages.mjs";
 import { buildPrograms } from "./programs/build.mjs";
+import { installClients } from "./side-by-side/clients.mjs";
 import { suitesOf } from "./test-files.mjs";
 
 /** The suites that run the programs in programs/. */
@@ -24,6 +25,7 @@ export function setup(project) {
   for (const folder of suites.flatMap((suite) => lockfileFolders[suite] ?? []))
     attempt(() => installedFromLock(join(root, "test/interop", folder)));
   if (suites.some((suite) => suitesWithPrograms.includes(suite))) attempt(buildPrograms);
+  if (suites.includes("side-by-side")) attempt(installClients);
 }
 
 /** Logs a failure instead of throwing it, so that only the tests that need this step fail. */

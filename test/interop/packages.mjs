@@ -8,6 +8,12 @@ import { needPackages } from "../../tools/debian-packages.mjs";
 import { say } from "../../tools/support.mjs";
 import { loopDiskPackages } from "../support/loop-disk.mjs";
 
+const java = { "default-jdk-headless": "javac", maven: "mvn" };
+const protoc = {
+  "protobuf-compiler": "protoc",
+  "libprotobuf-dev": "/usr/include/google/protobuf/message.h",
+};
+
 /**
  * Maps each suite to its packages, and each package to a command or file that shows that it is
  * installed.
@@ -19,15 +25,8 @@ const needs = {
   "loop-disks": loopDiskPackages,
   "front-door": { caddy: "caddy", pebble: "pebble", openssl: "openssl" },
   "server-backup": { restic: "restic", sqlite3: "sqlite3" },
-  native: {
-    cmake: "cmake",
-    "g++": "g++",
-    make: "make",
-    "protobuf-compiler": "protoc",
-    "libprotobuf-dev": "/usr/include/google/protobuf/message.h",
-    "default-jdk-headless": "javac",
-    maven: "mvn",
-  },
+  native: { cmake: "cmake", "g++": "g++", make: "make", ...protoc, ...java },
+  "side-by-side": { gcc: "cc", openssl: "openssl", "python3-pip": "pip3", ...protoc, ...java },
 };
 
 /**
