@@ -83,6 +83,7 @@ export class PeerNetwork {
 
   /** Creates the PeerClient that a machine's process uses to call other members. */
   client(machine: NetworkedMachine): PeerClient {
+    this.network.links?.closePools(machine.name);
     const call = <Answer>(
       url: string,
       timeoutMs: number,

@@ -45,6 +45,11 @@ export class SlowLinks {
     return this.#queue.nowMs - idleSinceMs < maxIdleMs ? 0 : this.handshakeMs(from, to);
   }
 
+  /** Empties a machine's pools, because a new process has no connections. */
+  closePools(from: string): void {
+    for (const key of this.#pools.keys()) if (key.startsWith(`${from} `)) this.#pools.delete(key);
+  }
+
   release(from: string, to: string): void {
     const key = `${from} ${to}`;
     this.#pools.set(key, [...(this.#pools.get(key) ?? []), this.#queue.nowMs]);
