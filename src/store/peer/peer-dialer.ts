@@ -4,9 +4,10 @@
 import http from "node:http";
 import https from "node:https";
 import type { OnReadOpts, Socket } from "node:net";
-import type { ConnectionOptions } from "node:tls";
+import type { ConnectionOptions, SecureContext } from "node:tls";
 import { withDial } from "../../io/net/dial.ts";
 import { normalizeTlsOptions } from "../../io/net/tls-trust.ts";
+import { nodeTls } from "../../io/node-modules.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { PeerAddress } from "./peer-url.ts";
 
@@ -33,12 +34,17 @@ export interface PeerRequest {
 /** The agent for pooled connections, and the agent for connections that serve one request. */
 type Agents = Readonly<Record<"pooled" | "single", http.Agent>>;
 
+interface SecureAgents extends Agents {
+  /** Returns the context that all connections share, because parsing the CAs blocks the event loop. */
+  context(): SecureContext;
+}
+
 export class PeerDialer {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #plain: Agents;
   readonly #localAddress: string | undefined;
-  #secure: Agents;
+  #secure: SecureAgents;
 
   /**
    * `localAddress` is the source address of outgoing connections. By default the operating system
@@ -73,7 +79,8 @@ export class PeerDialer {
     // Use the host from the URL instead of the dialed address, because the peer's certificate is
     // verified against it.
     const headers = { Host: hostOf(address.url), Connection: "keep-alive", ...request.headers };
-    const options = { ...target, ...request, headers };
+    const shared = secure ? { secureContext: this.#secure.context() } : {};
+    const options = { ...target, ...shared, ...request, headers };
     const kind = request.onread === undefined ? "pooled" : "single";
     const clientRequest = secure
       ? https.request({ ...options, agent: this.#secure[kind] })
@@ -107,9 +114,13 @@ function hostOf(url: string): string {
   return /^\w+:\/\/([^/]+)/.exec(url)?.[1] ?? "localhost";
 }
 
-function secureAgents(tls: PeerDialTls | undefined, timeoutMs: number): Agents {
+function secureAgents(tls: PeerDialTls | undefined, timeoutMs: number): SecureAgents {
   const secure = normalizeTlsOptions(tls ?? {});
-  return createAgents((options) => new https.Agent({ ...secure, ...options }), timeoutMs);
+  let context: SecureContext | undefined;
+  return {
+    ...createAgents((options) => new https.Agent({ ...secure, ...options }), timeoutMs),
+    context: () => (context ??= nodeTls().createSecureContext(secure)),
+  };
 }
 
 function createAgents(

@@ -72,19 +72,29 @@ export class Prober {
       this.#warn("prober detected unhealthy status", { error: failure });
     };
     request.on("error", (error) => settle(error.message));
+    // The request leaves after the handshakes, which would otherwise count as round trip and as drift.
+    let sentMs = startMs;
+    const onConnected = (): void => {
+      sentMs = clock.now();
+    };
+    request.once("socket", (socket) => {
+      onConnected();
+      if (!request.reusedSocket)
+        socket.once(address.secure ? "secureConnect" : "connect", onConnected);
+    });
     request.once("response", (response) => {
-      void this.#checkResponse(response, startMs).then(settle);
+      void this.#checkResponse(response, sentMs).then(settle);
     });
     request.end();
   }
 
-  async #checkResponse(response: IncomingMessage, startMs: number): Promise<string | undefined> {
+  async #checkResponse(response: IncomingMessage, sentMs: number): Promise<string | undefined> {
     const { clock } = this.#link.context;
     const text = await readReply(clock, response);
     if (response.statusCode !== 200) return `status ${response.statusCode}`;
     const peerNowMs = parseProbe(text);
     if (peerNowMs === undefined) return "the reply to the probe is invalid";
-    const roundTripMs = clock.now() - startMs;
+    const roundTripMs = clock.now() - sentMs;
     const smoothed = this.#roundTripMs ?? roundTripMs;
     this.#roundTripMs = (1 - newestWeight) * smoothed + newestWeight * roundTripMs;
     this.#link.counters.roundTripSeconds.observe(roundTripMs / 1000);

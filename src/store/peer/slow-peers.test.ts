@@ -5,7 +5,8 @@ import { once } from "node:events";
 import http from "node:http";
 import https from "node:https";
 import net from "node:net";
-import { expect, onTestFinished, test } from "vitest";
+import tls from "node:tls";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { Random } from "../../base/random.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
@@ -86,5 +87,29 @@ test("a probe measures a distant peer", async () => {
   const response = await nextResponse(peer, paths.probing);
   clock.advance(12_000);
   response.end(probeReply(clock.wallNow()));
-  await expect.poll(() => transport.health()[0]?.roundTripMs).toBeGreaterThan(12_000);
+  await expect.poll(() => transport.health()[0]?.roundTripMs).toBe(12_000);
+});
+
+test("a probe does not take a slow handshake for clock drift", async () => {
+  const pair = await makeCertificate("peer");
+  const peer = https.createServer(pair);
+  const { clock, transport } = await connectTo(peer, 1000, pair.cert);
+  peer.on("connection", () => clock.advance(800));
+  clock.advance(1000);
+  (await nextResponse(peer, paths.probing)).end(probeReply(clock.wallNow()));
+  await expect.poll(() => transport.health()[0]?.clockDriftMs).toBeDefined();
+  expect(transport.health()[0]?.clockDriftMs).toBeCloseTo(0, -1);
+});
+
+test("all dials share one TLS context", async () => {
+  const { cert } = await makeCertificate("peer");
+  const create = vi.spyOn(tls, "createSecureContext");
+  onTestFinished(() => create.mockRestore());
+  const { transport } = await connectTo(
+    net.createServer((socket) => socket.destroy()),
+    1000,
+    cert,
+  );
+  transport.send([aMessage({ type: MessageType.heartbeat, from: 1n, to: 2n })]);
+  expect(create).toHaveBeenCalledOnce();
 });
