@@ -1,5 +1,6 @@
 // The procedures that must finish in a slow cluster, while the programs on the other members continue.
 
+import { dirname } from "node:path/posix";
 import { EtcdErrors, isEtcdError } from "../../src/wire/errors.ts";
 import type { Machine } from "../machine.ts";
 import { applyDamage, drawDamage, filesOn } from "../repair/file-damage.ts";
@@ -71,7 +72,7 @@ async function lostManifest(cluster: SlowCluster, follower: Machine): Promise<vo
 async function lostDirectory(cluster: SlowCluster, follower: Machine): Promise<void> {
   cluster.stopPrograms(cluster.founders);
   follower.crash(false);
-  follower.disk.erase(memberFolder);
+  follower.disk.erase(dirname(memberFolder));
   follower.rejoins = true;
   await cluster.start(cluster.founders);
 }
