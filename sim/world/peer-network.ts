@@ -194,7 +194,8 @@ export class PeerNetwork {
         const answer = (action: () => void) =>
           this.network.send(target.name, machine.name, () => {
             // A request that times out closes its connection.
-            if (this.queue.nowMs < deadlineMs) links?.release(machine.name, target.name);
+            if (this.queue.nowMs < deadlineMs && !life.isOver)
+              links?.release(machine.name, target.name);
             end(action);
           });
         Promise.resolve()
