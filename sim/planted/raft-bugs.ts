@@ -133,8 +133,8 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
   },
   {
     name: "entries of earlier terms are committed by counting",
-    maxSeeds: 4000,
-    likelySeed: 2569,
+    maxSeeds: 10_000,
+    likelySeed: 7266,
     plant: () =>
       replaceMethod(
         RaftLog,

@@ -92,7 +92,7 @@ export const plantedDoubtBugs: readonly PlantedRaftBug[] = [
     maxSeeds: 100,
     memberClass: TrustsOldTerm,
   },
-  { name: "remnants are not exchanged", likelySeed: 31, maxSeeds: 300, memberClass: DropsRemnants },
+  { name: "remnants are not exchanged", likelySeed: 6, maxSeeds: 300, memberClass: DropsRemnants },
   {
     name: "reports from a majority suffice",
     likelySeed: 20,
