@@ -120,10 +120,12 @@ export class ClientListeners {
     const { gate, services } = this.#gated;
     this.#gated.services = undefined;
     gate.onSuspended();
-    services?.endStreams();
+    // Without services, the only calls are those that wait at the gate.
+    if (!services) return;
+    services.endStreams();
     for (const { listener } of this.#listeners) listener.disconnect();
     this.local.disconnect();
-    void services?.closeTracing();
+    void services.closeTracing();
   }
 
   /**
