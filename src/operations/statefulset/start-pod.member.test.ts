@@ -228,12 +228,14 @@ describe("the pods of a StatefulSet", () => {
   });
 
   it("record that the cluster is forming until all of them vote, without a warning", async () => {
-    const whenJoining: unknown[] = [];
+    // A pod repeats its join if the membership changes meanwhile.
+    const whenJoining = new Map<string, unknown>();
     set.onLog = (line) => {
-      if (line.includes("joining as a learner")) whenJoining.push(set.api.record.isForming);
+      if (line.includes("joining as a learner"))
+        whenJoining.set(JSON.parse(line)["member-id"], set.api.record.isForming);
     };
     await install(3);
-    expect(whenJoining).toEqual([true, true]);
+    expect([...whenJoining.values()]).toEqual([true, true]);
     await expect.poll(() => set.api.record.isForming).toBe(false);
     for (const ordinal of range(3))
       expect(set.logOf(ordinal)).not.toMatch(/"warn".*"cli\/statefulset"|restore a backup/);
