@@ -103,6 +103,14 @@ describe("after a leader change", () => {
     },
   );
 
+  it("a follower does not lose its first write of a term to a leader that has just exited", async () => {
+    const { leader, follower, successor, moveLeader, pipeline, expectApplied } = await start();
+    await moveLeader(successor);
+    await moveLeader(leader);
+    leader.crash(false);
+    await expectApplied(await pipeline(follower, 5), 300);
+  });
+
   it("a follower loses no write to a leader that stops gracefully", async () => {
     const { leader, follower, pipeline, expectApplied } = await start();
     void leader.close();
@@ -171,6 +179,7 @@ describe("after a leader change", () => {
   it("a plain proposal is not repeated, and does not delay later writes", async () => {
     const { cluster, leader, follower, pipeline, expectApplied } = await start();
     cluster.peers.takesForwards = (id) => id !== leader.memberId;
+    await cluster.pass(200);
     leader.crash(false);
     const lost = new Write(follower);
     await cluster.pass(200);

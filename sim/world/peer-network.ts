@@ -340,12 +340,14 @@ export class SimulatedTransport implements Transport {
     return true;
   }
 
-  takesForwards(id: bigint): boolean {
-    return this.#world.takesForwards(id);
+  /** A peer's streams close when it exits, which is before the exit is reported. */
+  takesForwards(id: bigint): boolean | undefined {
+    const hasExited = this.#world.exitedProcess(this.#machine.name, this.#peers.get(id) ?? "");
+    return hasExited ? undefined : this.#world.takesForwards(id);
   }
 
   reportsHealth(id: bigint): boolean {
-    return this.takesForwards(id) && this.takesForwards(this.memberId);
+    return this.#world.takesForwards(id) && this.#world.takesForwards(this.memberId);
   }
 
   takesArchives(): boolean {

@@ -50,6 +50,8 @@ export class ProposalFeed {
   readonly #receiver: ForwardReceiver;
   /** The term of the sent proposals. */
   #sentTerm = 0;
+  /** The latest term whose leader is known to take numbered proposals. */
+  #forwardTerm = 0;
   /** This member's own proposal that it has last forwarded in a plain MsgProp. */
   #lastPlain: Proposal | undefined;
   /** The time limit starts when the hold first delays a proposal. */
@@ -79,14 +81,15 @@ export class ProposalFeed {
     if (proposals.sent > 0 && this.#dependencies.appliedTerm() > this.#sentTerm)
       proposals.requeueSent();
     if (raw.leader === 0n) return;
+    const mayForward = !isLeader && this.#leaderTakesForwards();
     if (proposals.hasForwarded)
       proposals.relayForwarded(maxForwardedBytes, (batch) => raw.propose(batch) !== "dropped");
     if (proposals.sent > 0 && this.#sentTerm !== raw.term) return;
-    if (!isLeader && proposals.sent > 0 && this.#leaderTakesForwards()) this.#sender.probe(nowMs);
+    if (mayForward) this.#sender.probe(nowMs);
     if (proposals.waiting === 0 || this.#isHeld(nowMs)) return;
     proposals.dropWithdrawn();
     if (isLeader) this.#append();
-    else if (this.#leaderTakesForwards()) this.#forward(nowMs);
+    else if (mayForward) this.#forward(nowMs);
     else this.#forwardPlain();
   }
 
@@ -105,10 +108,15 @@ export class ProposalFeed {
     if (followsKept || isChanging) this.#proposals.addForwarded(entries);
   }
 
-  /** One process leads a whole term, so the last answer holds while its stream reconnects. */
+  /**
+   * One process leads a whole term, so the last answer holds while its stream is closed. An idle
+   * follower must ask too, because its first write may come from a client whose leader has just exited.
+   */
   #leaderTakesForwards(): boolean {
     const { leader, term } = this.#raw;
-    return this.#dependencies.transport.takesForwards?.(leader) ?? this.#sentTerm === term;
+    const answer = this.#dependencies.transport.takesForwards?.(leader);
+    if (answer !== undefined) this.#forwardTerm = answer ? term : 0;
+    return this.#forwardTerm === term;
   }
 
   #append(): void {
@@ -133,7 +141,6 @@ export class ProposalFeed {
   #forwardPlain(): void {
     // A repeated proposal could be applied after these newer ones.
     this.#proposals.forgetSent();
-    this.#sentTerm = 0;
     for (;;) {
       const batch = this.#proposals.peek(maxForwardedBytes);
       if (batch.length === 0 || this.#raw.propose(batch) === "dropped") return;
