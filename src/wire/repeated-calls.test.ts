@@ -12,7 +12,7 @@ test.each([
   [["user-agent", "portal-client"], "unary", "always"],
   [["user-agent", "portal-shop grpc-python/1.70"], "unary", "never"],
   [["user-agent", "grpc-portal/0.1"], "unary", "never"],
-  [["user-agent", "portal-proxy", "portal-repeats", "false"], "bidi", "never"],
+  [["user-agent", "portal-client", "portal-repeats", "false"], "bidi", "never"],
   [["portal-repeats", "true"], "unary", "always"],
   [["token", "portal-repeats", "true", "x"], "unary", "never"],
   [undefined, "unary", "never"],

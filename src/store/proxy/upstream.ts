@@ -20,7 +20,7 @@ import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
 import { onBehalfOfMetadata } from "../../wire/audit-record.ts";
 import { MemberListRequest, MemberListResponse } from "../../wire/generated/rpc.ts";
-import { repeatsMetadata } from "../../wire/repeated-calls.ts";
+import { repeatingHeaders, repeatsMetadata } from "../../wire/repeated-calls.ts";
 import { archiveMetadata } from "../../wire/snapshot-format.ts";
 
 export interface UpstreamOptions {
@@ -125,14 +125,14 @@ export class Upstream {
   }
 
   #open(): Channel {
-    const channel = new Channel(this.#endpoints, {
+    const options: ChannelOptions = {
       ...onlyGrpcProxy(),
-      userAgent: "portal-proxy",
       balancer: "round_robin",
       // Keep the backoff short, because many clients wait for a restarting member.
       backoff: { initialMs: 250, maxMs: 10_000 },
       ...this.#options.channel,
-    });
+    };
+    const channel = new Channel(this.#endpoints, options, { headers: repeatingHeaders });
     channel.connect();
     return channel;
   }
@@ -174,7 +174,7 @@ export class Upstream {
   }
 }
 
-/** Members assume from the user agent that the proxy repeats a refused call. */
+/** The channel's own headers state that a refused call is repeated. */
 function metadataOption(forwarded: ForwardedMetadata, isRepeated: boolean): CallOptions {
   if (isRepeated) return forwarded === undefined ? {} : { metadata: forwarded };
   const metadata = forwarded?.clone() ?? new Metadata();

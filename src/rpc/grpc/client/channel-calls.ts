@@ -40,6 +40,7 @@ export interface ChannelCallsDependencies {
   readonly random: () => number;
   readonly connections: Connections;
   readonly responses: ResponseRules;
+  readonly headers: readonly string[];
 }
 
 const mebibyte = 1024 * 1024;
@@ -74,7 +75,7 @@ export class ChannelCalls implements CallOwner {
   readonly #unresolved = new Set<UnresolvedCall>();
 
   constructor(options: ChannelOptions, dependencies: ChannelCallsDependencies) {
-    const { clock, random, connections } = dependencies;
+    const { clock, random, connections, headers } = dependencies;
     this.#options = options;
     this.#clock = clock;
     this.responses = dependencies.responses;
@@ -83,7 +84,7 @@ export class ChannelCalls implements CallOwner {
     this.deadlines = new DeadlineWheel(clock);
     this.streamHighWaterBytes = options.streamHighWaterBytes ?? 65_536;
     const { authority, userAgent = "grpc-portal/0.1" } = options;
-    this.#headers = new RequestHeaders(clock, authority, userAgent);
+    this.#headers = new RequestHeaders(clock, authority, ["user-agent", userAgent, ...headers]);
     this.budget = new ByteBudget(Math.max(256 * mebibyte, options.maxReceiveMessageBytes ?? 0));
     this.#retryBuffer = new ByteBudget(options.retryBytesMax ?? 16 * mebibyte);
     this.#attemptOwner = {

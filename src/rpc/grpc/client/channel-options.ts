@@ -120,6 +120,8 @@ export interface ChannelDependencies {
   readonly environment?: Environment;
   /** @internal */
   readonly responses?: ResponseRules;
+  /** @internal Alternating names and values that every call sends before its own metadata. */
+  readonly headers?: readonly string[];
   /** @internal Wraps the network, including any proxy tunnel, to run a custom handshake. */
   readonly withHandshake?: ((network: Network) => Network) | undefined;
   /** @internal Replaces the specification's limit on the `maxAttempts` of a service config. */

@@ -125,7 +125,7 @@ export class Channel {
       invokeCallback(options.onStateChange, state),
     );
     this.#clock = clock;
-    const { hostNames, textRecords } = dependencies;
+    const { hostNames, textRecords, headers = [] } = dependencies;
     const { resolvers, dns } = options;
     const resolving = { resolvers, dns, isProxied, hostNames, textRecords };
     this.#connections = new Connections(
@@ -156,7 +156,7 @@ export class Channel {
       },
     );
     const connections = this.#connections;
-    const calls = new ChannelCalls(options, { clock, random, connections, responses });
+    const calls = new ChannelCalls(options, { clock, random, connections, responses, headers });
     this.#calls = calls;
     this.#start = intercepted(
       options.interceptors ?? [],

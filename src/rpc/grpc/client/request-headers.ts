@@ -30,13 +30,14 @@ export class RequestHeaders {
   readonly #clock: Clock;
   /** Overrides the endpoint's authority, if set. */
   readonly #authority: string | undefined;
-  readonly #userAgent: string;
+  /** The headers that identify the client, such as its user agent. */
+  readonly #identity: readonly string[];
   readonly #bySession = new WeakMap<ClientHttp2Session, Map<string, MethodHeaders>>();
 
-  constructor(clock: Clock, authority: string | undefined, userAgent: string) {
+  constructor(clock: Clock, authority: string | undefined, identity: readonly string[]) {
     this.#clock = clock;
     this.#authority = authority;
-    this.#userAgent = userAgent;
+    this.#identity = identity;
   }
 
   /**
@@ -92,8 +93,7 @@ export class RequestHeaders {
         "application/grpc",
         "te",
         "trailers",
-        "user-agent",
-        this.#userAgent,
+        ...this.#identity,
         "grpc-accept-encoding",
         acceptEncoding,
       ]);
