@@ -2,40 +2,29 @@
 // and lists those that fail. The seed determines the whole run, so a failure reproduces on any
 // machine with the same sources.
 
-import { type ChildProcess, fork } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
+import { join } from "node:path";
 import { parseArgs } from "node:util";
-import type { Violation } from "./checkers/history.ts";
-import { runClientSeed } from "./client/client-world.ts";
-import { runClientViewSeed } from "./client-view/client-view.ts";
-import { runClusterSeed } from "./cluster.ts";
-import {
-  describeCase,
-  listSweepCases,
-  runDataSeed,
-  runSweepCase,
-  type SweepCase,
-} from "./data/data-runs.ts";
-import type { EventLog } from "./event-log.ts";
-import { runRaftSeed } from "./raft/raft-world.ts";
-import { runSchedulerSeed } from "./scheduler/scheduler-world.ts";
-import { runSlowSeed } from "./slow/slow-world.ts";
+import { runInPool, type SeedReport } from "./seed-pool.ts";
+import { type Kind, simulations, sweepCases } from "./simulations.ts";
 import { lastTestedSeed } from "./tested-seeds.ts";
+
+const kinds = Object.keys(simulations) as Kind[];
+/** The sweep has numbered cases instead of seeds. */
+const seededKinds = kinds.filter((kind) => kind !== "sweep");
 
 const usage = `Usage:
   npm run sim -- --seed N               run one seed and, if it fails, print the end of its event log
   npm run sim -- --seed N --full        run one seed and print its whole event log, including Raft messages
   npm run sim -- --seeds A..B           run seeds A to B
   npm run sim -- --hours H              run for H hours
-  npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 256 clusters, 150 schedulers, 214 client runs, 200 apps
-  npm run sim -- --release              run 5,000 Raft groups, 778 clusters, 600 schedulers, 820 client runs and 2,000 apps
-  npm run sim -- --long                 run 12,000 Raft groups, 4,780 clusters, 2,000 schedulers, 4,600 client runs, 10,000 apps and the sweep
+  npm run sim -- --ci                   run a preset number of seeds of every simulation, for a change
+  npm run sim -- --release              run a larger preset
+  npm run sim -- --long                 run the largest preset, which includes the sweep
   npm run sim -- --member N             run seed N of the single-member power failure simulation
   npm run sim -- --model [--help]       explore every state of small clusters with the model checker
 
-  --from N    the first seed of --hours, --ci, --release or --long. The default is PORTAL_TEST_SEED
-              if that is set. Otherwise --release draws one, and the others start at 1
+  --from N    the first seed of --hours or a preset (default: PORTAL_TEST_SEED, or else 1)
   --raft      simulate groups of bare Raft cores instead of whole clusters
   --repair    also damage the files of up to all members, or their logs with --raft
   --scheduler simulate the scheduler's agents and planners on an in-memory store
@@ -45,69 +34,11 @@ const usage = `Usage:
   --data      simulate an app with kept data, its deploys and its restores on a failing disk
   --sweep     inject each fault before each system call of the scripted --data scenarios. A seed
               is the number of one such case, and without seeds all cases run
-  --rest      with --ci, --release or --long, omit the first seeds, which npm run test:long runs
-  --jobs J    number of parallel processes (default: one per core)`;
-
-const seedCounts = {
-  ci: {
-    raft: 2000,
-    raftRepair: 1000,
-    cluster: 150,
-    repair: 80,
-    scheduler: 150,
-    client: 150,
-    view: 64,
-    slow: 26,
-    data: 200,
-    sweep: 0,
-  },
-  release: {
-    raft: 3000,
-    raftRepair: 2000,
-    cluster: 400,
-    repair: 300,
-    scheduler: 600,
-    client: 500,
-    view: 320,
-    slow: 78,
-    data: 2000,
-    sweep: 0,
-  },
-  long: {
-    raft: 6000,
-    raftRepair: 6000,
-    cluster: 2000,
-    repair: 2000,
-    scheduler: 2000,
-    client: 3000,
-    view: 1600,
-    slow: 780,
-    data: 10_000,
-    sweep: Number.MAX_SAFE_INTEGER,
-  },
-} as const;
-
-interface SeedResult {
-  readonly violation: Violation | undefined;
-  readonly eventLog: EventLog;
-  readonly counts: object;
-}
-
-/** The flags that select each kind of simulation. */
-const kindFlags = {
-  raft: " --raft",
-  raftRepair: " --raft --repair",
-  cluster: "",
-  repair: " --repair",
-  scheduler: " --scheduler",
-  client: " --client",
-  view: " --view",
-  slow: " --slow",
-  data: " --data",
-  sweep: " --sweep",
-} as const;
-
-type Kind = keyof typeof kindFlags;
+  --only A,B  run these simulations of a preset, or divide --hours among them. "all" selects
+              ${seededKinds.join(",")}
+  --rest      with a preset, omit the first seeds, which npm run test:long runs
+  --jobs J    number of parallel processes (default: one per core)
+  --limit S   fail one of many seeds after S seconds, and continue with the next (default: 300)`;
 
 interface Work {
   readonly kind: Kind;
@@ -116,60 +47,14 @@ interface Work {
   readonly maxDurationMs: number;
 }
 
-/** The share of the work for one child process, which is every `jobs`-th seed. */
-interface Job extends Work {
-  readonly job: number;
-  readonly jobs: number;
-  readonly endsAtMs: number;
-}
-
-/** The result of one seed, as a child process reports it. */
-interface SeedReport {
-  readonly seed: number;
-  readonly failure: string | undefined;
-  readonly counts: object;
-}
+type Options = ReturnType<typeof readOptions>;
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 
-async function runSeed(kind: Kind, seed: number, recordsEvents: boolean): Promise<SeedResult> {
-  switch (kind) {
-    case "raft":
-      return runRaftSeed(seed, { recordsEvents });
-    case "raftRepair":
-      return runRaftSeed(seed, { recordsEvents, losesLogs: true });
-    case "repair":
-      return await runClusterSeed(seed, { recordsEvents, repair: {} });
-    case "scheduler":
-      return await runSchedulerSeed(seed, { recordsEvents });
-    case "client":
-      return await runClientSeed(seed, { recordsEvents });
-    case "view":
-      return await runClientViewSeed(seed, { recordsEvents });
-    case "slow":
-      return await runSlowSeed(seed, { recordsEvents });
-    case "data":
-      return await runDataSeed(seed, { recordsEvents });
-    case "sweep":
-      return await runNumberedCase(seed, recordsEvents);
-    case "cluster":
-      return await runClusterSeed(seed, { recordsEvents });
-  }
-}
-
-const sweep: { cases?: Promise<SweepCase[]> } = {};
-const sweepCases = () => (sweep.cases ??= listSweepCases());
-
-async function runNumberedCase(number: number, recordsEvents: boolean): Promise<SeedResult> {
-  const chosen = (await sweepCases())[number - 1];
-  if (!chosen) throw new Error(`the sweep has ${(await sweepCases()).length} cases`);
-  const { violation, ...result } = await runSweepCase(chosen, { recordsEvents });
-  const text = `${violation?.text} (${describeCase(chosen)})`;
-  return { ...result, violation: violation && { ...violation, text } };
-}
-
 async function replaySeed(kind: Kind, seed: number, isFull: boolean): Promise<boolean> {
-  const { violation, eventLog, counts } = await runSeed(kind, seed, true);
+  const { violation, eventLog, counts } = await simulations[kind].run(seed, {
+    recordsEvents: true,
+  });
   const lines = eventLog.lines(isFull ? undefined : { count: 150, without: ["network"] });
   if (violation || isFull) print(lines.join("\n"));
   print(`${kind} seed ${seed}: ${JSON.stringify(counts)}`);
@@ -178,66 +63,44 @@ async function replaySeed(kind: Kind, seed: number, isFull: boolean): Promise<bo
   return violation === undefined;
 }
 
-/** Runs the seeds in `jobs` child processes and prints a summary. */
-async function runSeeds(work: Work, jobs: number): Promise<{ passed: number; failed: number }> {
+/** Runs the seeds in child processes and prints a summary. Each failure is a command that replays it. */
+async function runSeeds(
+  work: Work,
+  options: Options,
+): Promise<{ passed: number; failures: string[] }> {
+  const { kind, from, maxDurationMs } = work;
+  const to = kind === "sweep" ? Math.min(work.to, (await sweepCases()).length) : work.to;
   const total: Record<string, number> = {};
-  const counts = { passed: 0, failed: 0 };
-  const startedMs = Date.now();
-  let lastProgressMs = startedMs;
-  const onReport = ({ seed, failure, counts: seen }: SeedReport): void => {
-    for (const [name, count] of Object.entries(seen)) total[name] = (total[name] ?? 0) + count;
-    if (failure === undefined) counts.passed++;
-    else {
-      counts.failed++;
-      const flag = kindFlags[work.kind];
-      print(
-        `seed ${seed} failed. Replay it with: npm run sim -- --seed ${seed}${flag}\n  ${failure}`,
-      );
-    }
-    if (Date.now() - lastProgressMs < 30_000) return;
-    lastProgressMs = Date.now();
-    const seconds = Math.round((lastProgressMs - startedMs) / 1000);
-    print(`${seconds} s: ${counts.passed} passed, ${counts.failed} failed, up to seed ${seed}`);
-  };
-  const endsAtMs = startedMs + work.maxDurationMs;
-  await Promise.all(
-    Array.from({ length: jobs }, (_, job) => runJob({ ...work, job, jobs, endsAtMs }, onReport)),
-  );
-  const seconds = (Date.now() - startedMs) / 1000;
-  const done = counts.passed + counts.failed;
-  const perSeed = (1000 * seconds) / Math.max(1, done);
-  const seeds = `${done} seeds from ${work.from}`;
-  print(`${work.kind}: ${seeds}, ${seconds.toFixed(0)} s, ${perSeed.toFixed(1)} ms per seed`);
-  print(`  ${JSON.stringify(total)}`);
-  return counts;
-}
-
-function runJob(job: Job, onReport: (report: SeedReport) => void): Promise<void> {
-  const child: ChildProcess = fork(process.argv[1] as string, ["--job", JSON.stringify(job)]);
-  child.on("message", (report) => onReport(report as SeedReport));
-  return new Promise((resolve, reject) => {
-    child.on("exit", (status) => {
-      if (status === 0) resolve();
-      else reject(new Error(`a simulator process exited with status ${status}`));
-    });
-  });
-}
-
-async function doJob(text: string): Promise<void> {
-  const { kind, from, to, endsAtMs, job, jobs }: Job = JSON.parse(text);
-  let thrown: string | undefined;
-  const onThrown = (error: unknown): undefined => {
-    thrown ??= `exception: ${(error as Error).stack ?? error}`;
-  };
-  process.on("unhandledRejection", onThrown);
-  const last = kind === "sweep" ? Math.min(to, (await sweepCases()).length) : to;
-  for (let seed = from + job; seed <= last && Date.now() < endsAtMs; seed += jobs) {
-    const { violation, counts = {} } = (await runSeed(kind, seed, false).catch(onThrown)) ?? {};
-    const failure = violation ? `${violation.property}: ${violation.text.slice(0, 1000)}` : thrown;
-    thrown = undefined;
-    process.send?.({ seed, failure, counts } satisfies SeedReport);
+  const failures: string[] = [];
+  let passed = 0;
+  const startedMs = performance.now();
+  const elapsedMs = (): number => performance.now() - startedMs;
+  function* seeds(): Generator<number> {
+    for (let seed = from; seed <= to && elapsedMs() < maxDurationMs; seed++) yield seed;
   }
-  process.disconnect();
+  const onReport = ({ seed, failure, counts }: SeedReport): void => {
+    for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
+    if (failure === undefined) passed++;
+    else {
+      failures.push(["npm run sim -- --seed", seed, ...simulations[kind].flags].join(" "));
+      print(`FAIL ${failures.at(-1)}\n  ${failure}`);
+    }
+  };
+  const printProgress = (): void => {
+    const seeds = `${passed + failures.length} seeds from ${from}`;
+    print(`${kind}: ${seeds} in ${Math.round(elapsedMs() / 1000)} s, ${failures.length} failed`);
+  };
+  const progress = setInterval(printProgress, 30_000);
+  const command = [join(import.meta.dirname, "seed-process.js"), kind] as const;
+  await runInPool(
+    seeds(),
+    { command, jobs: options.jobs, seedTimeoutMs: options.limitMs },
+    onReport,
+  );
+  clearInterval(progress);
+  printProgress();
+  print(`  ${JSON.stringify(total)}`);
+  return { passed, failures };
 }
 
 function readOptions() {
@@ -248,7 +111,8 @@ function readOptions() {
       hours: { type: "string" },
       from: { type: "string" },
       jobs: { type: "string", default: String(availableParallelism()) },
-      job: { type: "string" },
+      limit: { type: "string", default: "300" },
+      only: { type: "string" },
       raft: { type: "boolean", default: false },
       scheduler: { type: "boolean", default: false },
       client: { type: "boolean", default: false },
@@ -265,10 +129,25 @@ function readOptions() {
       help: { type: "boolean", short: "h", default: false },
     },
   });
-  for (const name of ["seed", "from", "jobs"] as const) checkInteger(`--${name}`, values[name]);
+  for (const name of ["seed", "from"] as const) checkInteger(`--${name}`, values[name]);
   const from = values.from ?? checkInteger("PORTAL_TEST_SEED", process.env.PORTAL_TEST_SEED);
-  const defaultSeed = values.release ? randomInt(1, 2 ** 31) : 1;
-  return { ...values, from: Number(from ?? defaultSeed) };
+  return {
+    ...values,
+    from: Number(from ?? 1),
+    jobs: readCount("--jobs", values.jobs, 1024),
+    limitMs: 1000 * readCount("--limit", values.limit, 86_400),
+    only: values.only === "all" ? seededKinds : values.only?.split(",").map(readKind),
+  };
+}
+
+function readCount(name: string, text: string, max: number): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text);
+  throw new Error(`${name} must be an integer from 1 to ${max}`);
+}
+
+function readKind(name: string): Kind {
+  if (Object.hasOwn(simulations, name)) return name as Kind;
+  throw new Error(`there is no simulation "${name}"`);
 }
 
 function checkInteger(name: string, text: string | undefined): string | undefined {
@@ -278,7 +157,7 @@ function checkInteger(name: string, text: string | undefined): string | undefine
 }
 
 async function main(): Promise<number> {
-  let values: ReturnType<typeof readOptions>;
+  let values: Options;
   try {
     values = readOptions();
   } catch (error) {
@@ -289,10 +168,6 @@ async function main(): Promise<number> {
     print(usage);
     return 0;
   }
-  if (values.job !== undefined) {
-    await doJob(values.job);
-    return 0;
-  }
   const kind = kindOf(values);
   if (values.seed !== undefined)
     return (await replaySeed(kind, Number(values.seed), values.full)) ? 0 : 1;
@@ -301,21 +176,21 @@ async function main(): Promise<number> {
     print(usage);
     return 2;
   }
-  if (presetOf(values))
-    print(`The first seed is ${values.from}. Repeat with --from ${values.from}.`);
   let passed = 0;
-  let failed = 0;
+  const failures: string[] = [];
   for (const part of parts) {
-    const counts = await runSeeds(part, Number(values.jobs));
-    passed += counts.passed;
-    failed += counts.failed;
+    const result = await runSeeds(part, values);
+    passed += result.passed;
+    failures.push(...result.failures);
   }
-  print(`${passed} passed, ${failed} failed`);
-  return failed === 0 && passed > 0 ? 0 : 1;
+  if (failures.length > 0) print(["These commands replay the failures:", ...failures].join("\n  "));
+  print(`${passed} passed, ${failures.length} failed`);
+  return failures.length === 0 && passed > 0 ? 0 : 1;
 }
 
-function kindOf(values: ReturnType<typeof readOptions>): Kind {
+function kindOf(values: Options): Kind {
   const { raft, repair, scheduler, client, view, slow, data, sweep } = values;
+  if (values.only?.[0]) return values.only[0];
   if (sweep) return "sweep";
   if (data) return "data";
   if (raft) return repair ? "raftRepair" : "raft";
@@ -326,31 +201,34 @@ function kindOf(values: ReturnType<typeof readOptions>): Kind {
   return repair ? "repair" : "cluster";
 }
 
-function presetOf(values: ReturnType<typeof readOptions>): keyof typeof seedCounts | undefined {
-  return (["long", "release", "ci"] as const).find((name) => values[name]);
-}
-
-function plan(kind: Kind, values: ReturnType<typeof readOptions>): Work[] {
+function plan(kind: Kind, values: Options): Work[] {
   const endless = Number.MAX_SAFE_INTEGER;
-  const preset = presetOf(values);
+  const preset = (["long", "release", "ci"] as const).find((name) => values[name]);
   if (preset !== undefined) {
     const workOf = (kind: Kind): Work => {
-      // The sweep has numbered cases instead of seeds.
       const first = kind === "sweep" ? 1 : values.from;
       const from = first + (values.rest ? lastTestedSeed[kind] : 0);
-      return { kind, from, to: first - 1 + seedCounts[preset][kind], maxDurationMs: endless };
+      return {
+        kind,
+        from,
+        to: first - 1 + simulations[kind].seeds[preset],
+        maxDurationMs: endless,
+      };
     };
-    return (Object.keys(kindFlags) as Kind[]).map(workOf).filter(({ from, to }) => from <= to);
+    return (values.only ?? kinds).map(workOf).filter(({ from, to }) => from <= to);
   }
+  const chosen = values.only ?? [kind];
   const range = /^(\d+)\.\.(\d+)$/.exec(values.seeds ?? "");
   if (range) {
-    return [{ kind, from: Number(range[1]), to: Number(range[2]), maxDurationMs: endless }];
+    const [from, to] = [Number(range[1]), Number(range[2])];
+    return chosen.map((kind) => ({ kind, from, to, maxDurationMs: endless }));
   }
   if (kind === "sweep" && values.seeds === undefined && values.hours === undefined)
     return [{ kind, from: 1, to: endless, maxDurationMs: endless }];
   const hours = Number(values.hours);
   if (!(hours > 0)) return [];
-  return [{ kind, from: values.from, to: endless, maxDurationMs: hours * 3_600_000 }];
+  const maxDurationMs = (hours * 3_600_000) / chosen.length;
+  return chosen.map((kind) => ({ kind, from: values.from, to: endless, maxDurationMs }));
 }
 
 process.exitCode = await main();
