@@ -25,6 +25,8 @@ const tests: string[] = repository.files.filter(
   (path: string) => isTestFile(path) && !isUnsupported(path),
 );
 const hasLength = (path: string) => /^import .*\/length\.ts";$/m.test(repository.read(path));
+const takesSeed = (path: string) =>
+  /"fast-check"|\bfirstSeed\b|env\.PORTAL_TEST_SEED/.test(repository.read(path));
 
 const modes: Record<string, { files: string[]; length: string }> = {
   quick: { files: tests.filter(isQuick), length: "short" },
@@ -33,6 +35,7 @@ const modes: Record<string, { files: string[]; length: string }> = {
   all: { files: tests, length: "full" },
   short: { files: tests, length: "short" },
   long: { files: tests.filter(hasLength), length: "long" },
+  random: { files: tests.filter(takesSeed), length: "full" },
 };
 
 /**

@@ -1,4 +1,4 @@
-# Runs commands as the parts of one check, in the foreground or the background. `run` and `release` source this file.
+# Runs commands as the parts of one check, in the foreground or the background. `run` sources this file.
 # A failing part does not stop the next one. The output ends with the failures and the totals, even after an interruption.
 set -u -o pipefail
 cd "$(dirname "$0")/.."
@@ -49,7 +49,7 @@ begin() {
 # finish NAME [uncounted] shows a part's output until it exits, and adds its last "N passed, N failed" line to the totals.
 # A part without such a line fails, unless it is `uncounted`.
 finish() {
-  local name=$1 log="$work_folder/$1" group=${groups[$1]:-} status good bad seconds
+  local name=$1 log="$work_folder/$1" group=${groups[$1]:-} status good bad note seconds
   if [ -z "$group" ]; then return; fi
   printf '\n==== %s\n' "$name"
   (trap "" TERM HUP; exec tail --lines=+1 --follow --sleep-interval=0.2 --pid="$group" "$log") &
@@ -58,7 +58,7 @@ finish() {
   wait "$group"
   status=$?
   unset "groups[$name]"
-  read -r good bad < <(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed.*/\1 \2/p' "$log" | tail -n 1)
+  read -r good bad note < <(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed[;,]?(.*)/\1 \2 \3/p' "$log" | tail -n 1)
   good=${good:-0}
   bad=${bad:-0}
   if [ "$good" -eq 0 ] && [ "${2:-}" != uncounted ]; then status=1; fi
@@ -68,7 +68,7 @@ finish() {
   failed=$((failed + bad))
   # Measure up to the last output, because a background part may have finished long ago.
   seconds=$(($(date -r "$log" +%s) - ${started[$name]}))
-  summary+=$(printf '%-18s %6d passed %4d failed  %5d s' "$name" "$good" "$bad" "$seconds")$'\n'
+  summary+=$(printf '%-18s %6d passed %4d failed  %5d s  %s' "$name" "$good" "$bad" "$seconds" "$note")$'\n'
 }
 
 # failures_in LOG prints a short excerpt of the failures in a part's output, or its end if no line is marked as a failure.

@@ -3,7 +3,7 @@
 // has resolved must return that number or a higher one.
 
 import { expect, it } from "vitest";
-import { byLength } from "../../test/support/length.ts";
+import { byLength, firstSeed } from "../../test/support/length.ts";
 import { Random } from "../base/random.ts";
 import { type Connection, type Network, systemNetwork } from "../io/net/network.ts";
 import type { Group } from "./group.ts";
@@ -172,7 +172,7 @@ async function run(seed: number): Promise<void> {
 const [first, last = first] = (process.env.GROUPCACHE_SEEDS ?? "").split("-").map(Number);
 const seeds = first
   ? Array.from({ length: (last as number) - first + 1 }, (_, i) => first + i)
-  : byLength({ short: [1], full: [1, Math.floor(Math.random() * 1e9)] });
+  : byLength({ short: [firstSeed], full: [firstSeed, firstSeed + 1] });
 
 it.each(seeds)(
   "never returns a value that was replaced before the get began (seed %i)",

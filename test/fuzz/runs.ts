@@ -1,9 +1,10 @@
 // Sets the length and the seed of the fuzz tests. By default they run a few hundred inputs from a
 // fixed seed. PORTAL_FUZZ_RUNS and PORTAL_FUZZ_SEED override the count and the seed.
 import type { Parameters } from "fast-check";
+import { firstSeed } from "../support/length.ts";
 
 export function fuzzing<Values>(runs: number): Parameters<Values> {
-  const { PORTAL_FUZZ_RUNS: wanted, PORTAL_FUZZ_SEED: seed = "1" } = process.env;
+  const { PORTAL_FUZZ_RUNS: wanted, PORTAL_FUZZ_SEED: seed = firstSeed } = process.env;
   return { seed: Number(seed), numRuns: wanted === undefined ? runs : Number(wanted) };
 }
 

@@ -7,7 +7,7 @@ const length = process.env.PORTAL_TEST_LENGTH ?? "full";
 export const isShort = length === "short";
 export const isLong = length === "long";
 
-/** The first seed of a randomized test. A release run draws a new one, and prints it. */
+/** The first seed of a randomized test. Only `npm run test:search` draws new ones. */
 export const firstSeed = Number(process.env.PORTAL_TEST_SEED ?? 1);
 
 /** Returns the value for this run's length. `long` defaults to `full`. */

@@ -15,9 +15,7 @@ if (!globalThis[hasTester]) {
   ]);
 }
 
-// Short runs always try the same inputs. Longer runs explore new ones unless a test names its seed.
-// fast-check is slow to load, so only the files that use it load it.
-if (process.env.PORTAL_TEST_LENGTH === "short") {
-  const text = readFileSync(expect.getState().testPath, "utf8");
-  if (text.includes('"fast-check"')) (await import("fast-check")).configureGlobal({ seed: 1 });
-}
+// Every run tries the same inputs, unless a search sets another seed. fast-check is slow to load, so
+// only the files that use it load it.
+if (readFileSync(expect.getState().testPath, "utf8").includes('"fast-check"'))
+  (await import("fast-check")).configureGlobal({ seed: Number(process.env.PORTAL_TEST_SEED ?? 1) });

@@ -21,6 +21,19 @@ export default class TotalsReporter {
     const suites = modules.flatMap((module) => [module, ...module.children.allSuites()]);
     const otherErrors = [...suites.flatMap((suite) => suite.errors()), ...unhandledErrors];
     if (passed.length === 0) process.exitCode = 1;
-    console.log(`${passed.length} passed, ${tests("failed").length + otherErrors.length} failed`);
+    const failed = tests("failed");
+    const retries = describeRetries([...passed, ...failed]);
+    console.log(`${passed.length} passed, ${failed.length + otherErrors.length} failed${retries}`);
   }
+}
+
+/**
+ * Only the tests of third-party suites may be retried.
+ * @type {(tests: import("vitest/node").TestCase[]) => string}
+ */
+function describeRetries(tests) {
+  const eligible = tests.filter(({ options }) => options.retry);
+  if (eligible.length === 0) return "";
+  const retries = eligible.reduce((sum, test) => sum + test.diagnostic().retryCount, 0);
+  return `; retries: ${retries} in ${eligible.length} third-party tests`;
 }

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import * as v from "valibot";
 import { afterAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
+import { byLength } from "../../../test/support/length.ts";
 import { Portal } from "../../portal.ts";
 import { allKeys, deleteKey, type TypedKeys } from "../index.ts";
 
@@ -135,8 +136,7 @@ describe.each<[string, Any, Any]>([
         expect(await stored("k")).toEqual(model);
       }
     });
-    const [seed, numRuns] = [Number(process.env.SEED ?? 1), Number(process.env.RUNS ?? 40)];
-    await fc.assert(property, { seed, numRuns });
+    await fc.assert(property, { numRuns: byLength({ short: 8, full: 40 }) });
   });
 });
 

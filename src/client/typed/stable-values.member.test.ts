@@ -255,7 +255,6 @@ test.each<Library>(["zod", "valibot", "arktype"])(
       },
     );
     await fc.assert(property, {
-      seed: Number(process.env.SEED ?? 1),
       numRuns: Number(process.env.RUNS ?? 40),
     });
   },

@@ -1,6 +1,6 @@
 // Seeded fuzzing of the client and the server with malformed headers, framing, compression and
 // protobuf. Every call must end, no exception may go uncaught, and no partial message may stay
-// charged to the budget. A failure prints its seed, which can be replayed with FUZZ_SEED=<seed>.
+// charged to the budget. A failure prints its seed, which can be replayed with PORTAL_TEST_SEED=<seed>.
 
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -14,7 +14,7 @@ import { RpcError } from "./rpc-error.ts";
 import { HealthService } from "./server/health.ts";
 import { GrpcServer } from "./server/server.ts";
 
-const seed = Number(process.env.FUZZ_SEED ?? 20_261_121);
+const seed = Number(process.env.PORTAL_TEST_SEED ?? 20_261_121);
 const callsPerTest = 400;
 
 /** The mulberry32 generator, which is small and gives the same sequence on every platform. */

@@ -393,7 +393,6 @@ describe.each(["memory", "files", "tiny files"])(
         }),
         {
           numRuns: Number(process.env.STORE_RUNS ?? (kind === "memory" ? scaled(150) : scaled(40))),
-          seed: Number(process.env.STORE_SEED ?? 7),
         },
       );
     });

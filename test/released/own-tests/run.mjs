@@ -12,16 +12,11 @@ import { Repository } from "../../../tools/test/repository.mjs";
 import { RunScope } from "../../../tools/test/run-scope.mjs";
 import { binary } from "../../interop/binaries.mjs";
 import { installedFromLock } from "../../platforms/downloads.mjs";
+import { commits } from "./commits.mjs";
 import { judge, reasons, titlePattern } from "./judge.mjs";
 import { extractRelease, replaceProduct } from "./release-tree.mjs";
 import { quickPaths, selectTests } from "./select-tests.mjs";
 
-/** The commit of each release, oldest first. */
-const commits = {
-  "0.3.0": "6918a8fed81fa56baa1e8ce99c497e14d4864407",
-  "0.4.0": "b750f5400f349ea5c2d8bf22799ce6eb66d21e43",
-  "0.5.0": "8705dceb96dd5183628b250779bc91a666c3e06e",
-};
 const listPath = "test/released/own-tests/expected-failures.yaml";
 
 const { values, positionals } = parseArgs({
