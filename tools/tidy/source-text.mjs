@@ -8,7 +8,9 @@ const keywordsBeforeRegex =
  * Returns the text with comments, strings, templates and regular expressions replaced by spaces.
  * Positions and the code inside `${}` are preserved.
  */
-export function codeOnly(text) {
+export const codeOnly = memoize(blankNonCode);
+
+function blankNonCode(text) {
   let output = "";
   let at = 0;
   /** The number of open braces in each enclosing template expression. */
@@ -16,7 +18,7 @@ export function codeOnly(text) {
   const plainCode = /[^/"'`{}]*/y;
 
   const blank = (end) => {
-    output += text.slice(at, end).replace(/[^\n]/g, " ");
+    output += text.slice(at, end).replace(/[^\n]+/g, (run) => " ".repeat(run.length));
     at = end;
   };
   const keep = (end) => {
@@ -120,7 +122,9 @@ function indexOrEnd(text, wanted, from) {
  * Returns every import and re-export as `{ specifier, line, typeOnly }`. `typeOnly` is true for
  * `import type`, `export type` and imports whose names are all marked `type`.
  */
-export function importsOf(text) {
+export const importsOf = memoize(findImports);
+
+function findImports(text) {
   const code = codeOnly(text);
   const found = [];
   const statement = /(?:^|[\n;}])[ \t]*(import|export)\b([^;"'`()]*?\bfrom)?[ \t\n]*(?=[ ]*;?)/g;
@@ -186,4 +190,16 @@ export function lineAt(text, index) {
   for (let at = text.indexOf("\n"); at !== -1 && at < index; at = text.indexOf("\n", at + 1))
     line += 1;
   return line;
+}
+
+/**
+ * Several rules scan the same files. The results are shared, so callers must not change them.
+ * @type {<Result>(scan: (text: string) => Result) => (text: string) => Result}
+ */
+function memoize(scan) {
+  const results = new Map();
+  return (text) => {
+    if (!results.has(text)) results.set(text, scan(text));
+    return results.get(text);
+  };
 }
