@@ -2,6 +2,7 @@ import { Registry } from "prom-client";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { neverMs } from "../../../test/support/disable-timeouts.ts";
+import { silentLogger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { HealthDefinition } from "../../wire/generated/health.ts";
@@ -30,6 +31,7 @@ test("serves health and metrics on a separate address", async () => {
       propagateMs: 1,
       check: () => isWell,
       checkMs: 10,
+      log: silentLogger,
       middleware: [metrics({ register })],
       pages: { address: "127.0.0.1:0", register },
     },
