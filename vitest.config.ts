@@ -12,7 +12,7 @@ import { patience } from "./src/base/testing/patience.ts";
 import { isWindows, withSlashes } from "./tools/platform.mjs";
 import { fail, root } from "./tools/support.mjs";
 import { findSelectionError } from "./tools/test/check-selection.mjs";
-import { isolationOf, isTestFile, suites } from "./tools/test/kinds.mjs";
+import { isForRelease, isolationOf, isTestFile, suites } from "./tools/test/kinds.mjs";
 import { LongestFirst } from "./tools/test/longest-first.mjs";
 import { posixReason } from "./tools/test/posix-tests.mjs";
 import { sourceProject, suiteProject } from "./tools/test/project.mjs";
@@ -30,11 +30,14 @@ const takesSeed = (path: string) =>
 
 const modes: Record<string, { files: string[]; length: string }> = {
   quick: { files: tests.filter(isQuick), length: "short" },
-  // CI runs `quick` and `rest`, which together cover `all`.
-  rest: { files: tests.filter((path) => !isQuick(path) || hasLength(path)), length: "full" },
+  // CI runs `quick` and `rest`, which together cover `all` except the release's files.
+  rest: {
+    files: tests.filter((path) => !isForRelease(path) && (!isQuick(path) || hasLength(path))),
+    length: "full",
+  },
   all: { files: tests, length: "full" },
   short: { files: tests, length: "short" },
-  long: { files: tests.filter(hasLength), length: "long" },
+  long: { files: tests.filter((path) => isForRelease(path) || hasLength(path)), length: "long" },
   random: { files: tests.filter(takesSeed), length: "full" },
 };
 
@@ -63,7 +66,12 @@ function compiledProjects(files: string[], mode: string) {
       // Some tests provoke warnings on purpose.
       execArgv: isQuiet ? [...sharedFlags, "--no-warnings"] : sharedFlags,
     }),
-    suiteProject("node:alone", { include: having("alone") }),
+    suiteProject("node:isolated", { include: having("isolated") }),
+    suiteProject("node:alone", {
+      include: having("alone"),
+      maxWorkers: 1,
+      sequence: { groupOrder: 1 },
+    }),
     sourceProject("node:source", {
       include: having("source"),
       globalSetup: "tools/test/build.mjs",

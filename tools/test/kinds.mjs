@@ -33,6 +33,11 @@ export function isTestCode(path) {
   return isTestFile(path) || /^test\/|\/testing\//.test(path);
 }
 
+/** @type {(path: string) => boolean} Reports whether CI leaves a file to the release check. */
+export function isForRelease(path) {
+  return path.includes(".release.");
+}
+
 export function kindOf(path) {
   return /\.(member|process)\.test\.\w+$/.exec(path)?.[1] ?? "pure";
 }
@@ -41,12 +46,14 @@ export function kindOf(path) {
  * Returns how a test file must be isolated:
  *
  * - "shared" reuses a process and its loaded modules.
- * - "alone" gets a new process, because the test starts programs, measures its process, plants
+ * - "isolated" gets a new process, because the test starts programs, measures its process, plants
  *   bugs or replaces the functions of node:fs.
  * - "source" also has Vitest load every module, because the test mocks modules or must avoid the
  *   bundles.
+ * - "alone" runs while no other test does, because its name says that it needs a quiet machine.
  */
 export function isolationOf(path, text) {
+  if (path.includes(".alone.")) return "alone";
   if (/\bvi\.(?:mock|doMock|resetModules)\(/.test(text)) return "source";
   // A bundled adapter has its own error classes, and would not recognize the client's lost replies.
   if (path === "sim/client/client-world.test.ts") return "source";
@@ -57,7 +64,7 @@ export function isolationOf(path, text) {
       text,
     );
   return kindOf(path) === "process" || needsProcess || /^(?:sim\/planted|test\/kills)\//.test(path)
-    ? "alone"
+    ? "isolated"
     : "shared";
 }
 

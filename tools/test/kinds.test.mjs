@@ -19,8 +19,8 @@ test.each([
 
 test("a test shares its process unless it needs its own", () => {
   expect(isolationOf("a.member.test.ts", "")).toBe("shared");
-  expect(isolationOf("a.process.test.ts", "")).toBe("alone");
-  expect(isolationOf("a.test.ts", "process.memoryUsage()")).toBe("alone");
-  expect(isolationOf("a.test.ts", "vi.getTimerCount()")).toBe("alone");
+  expect(isolationOf("a.process.test.ts", "")).toBe("isolated");
+  expect(isolationOf("a.test.ts", "process.memoryUsage()")).toBe("isolated");
+  expect(isolationOf("a.test.ts", "vi.getTimerCount()")).toBe("isolated");
   expect(isolationOf("a.test.ts", 'vi.doMock("a")')).toBe("source");
 });
