@@ -31,25 +31,22 @@ const patienceMs = 180_000;
 const entries = Object.entries<{ types?: string; default?: string }>(manifest.exports)
   .filter(([, { default: file }]) => file !== undefined && existsSync(join(root, file)))
   .map(([name]) => name.replace(".", "portal-kv"));
+/** The paths of the package's own files. */
+let files: string[];
 
 beforeAll(async () => {
-  const [archive] = await packInto(project);
+  // The scripts are skipped, because other tests are reading the build and package.json.
+  await run("npm", "pack", root, "--ignore-scripts", "--offline", "--loglevel=warn");
+  const archive = `${manifest.name}-${manifest.version}.tgz`;
   mkdirSync(installed, { recursive: true });
-  await run("tar", "-xzf", archive as string, "--strip-components=1", "-C", installed);
+  await run("tar", "-xzf", archive, "--strip-components=1", "-C", installed);
+  files = filesIn(installed);
   for (const name of Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies }))
     link(name, installed);
   link("@types/node", project);
   writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module" }));
 }, patienceMs);
 afterAll(() => rm(project, { recursive: true, force: true }));
-
-/** Runs `npm pack` without its build step, because the tests already run on a fresh build. */
-async function packInto(folder: string): Promise<string[]> {
-  const options = ["--ignore-scripts", "--json", "--offline", "--pack-destination", folder];
-  const output = await promisify(execFile)("npm", ["pack", ...options], { cwd: root });
-  const packed = JSON.parse(output.stdout) as { filename: string }[];
-  return packed.map(({ filename }) => join(folder, filename));
-}
 
 function link(name: string, user: string): void {
   const place = join(user, "node_modules", name);
@@ -76,16 +73,13 @@ function write(name: string, text: string): string {
   return name;
 }
 
-function packedFiles(): string[] {
-  const found = readdirSync(installed, { recursive: true, withFileTypes: true });
-  return found
+function filesIn(folder: string): string[] {
+  return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
-    .map((entry) => relative(installed, join(entry.parentPath, entry.name)))
-    .filter((path) => !path.startsWith("node_modules"));
+    .map((entry) => relative(folder, join(entry.parentPath, entry.name)));
 }
 
 test("the package has no development files, and contains every file that it imports", () => {
-  const files = packedFiles();
   const folders = new Set(files.map((path) => path.split("/")[0]));
   const readme = ["README.md", "README.zh-CN.md"];
   expect([...folders].sort()).toEqual([
@@ -123,7 +117,7 @@ test("the package has no development files, and contains every file that it impo
 
 test("the package has every file that its pages link to, except the source that contributors need", () => {
   const isForContributors = /^(docs\/internals\/|ARCHITECTURE|CONTRIBUTING|STYLE)/;
-  const links = packedFiles()
+  const links = files
     .filter((path) => path.endsWith(".md"))
     .flatMap((from) =>
       relativeLinks(readFileSync(join(installed, from), "utf8"))

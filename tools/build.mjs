@@ -31,12 +31,6 @@ import {
 
 const stamp = join(root, "dist/.stamp");
 const lock = join(root, "dist/.lock");
-/**
- * Matches the declarations of test helpers, which must stay out of the package. `files` in
- * package.json cannot exclude them, because a "!" pattern makes yarn 1 pack everything, including
- * node_modules.
- */
-const testHelperTypes = /\btesting\b.*\.d\.ts$/;
 const lockTimeoutMs = 120_000;
 
 /** Installs and builds whatever is missing. Exits the process if the sources do not compile. */
@@ -118,8 +112,7 @@ function removeOrphans(folder) {
       continue;
     }
     const source = relative(join(root, "dist"), path).replace(/\.(d\.c?ts|c?js|js\.map)$/, ".ts");
-    if (!existsSync(join(root, source)) || testHelperTypes.test(relative(root, path)))
-      unlinkSync(path);
+    if (!existsSync(join(root, source))) unlinkSync(path);
   }
 }
 

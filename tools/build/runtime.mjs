@@ -1,6 +1,6 @@
 // Writes the bundles and their small entry files to dist/, after tsc has run. The rest of dist/src
-// keeps one module per source file for tests and benchmarks, and the package includes only its type
-// declarations.
+// keeps one module per source file for tests and benchmarks, and the package includes only the type
+// declarations that its entry points need.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { root } from "../support.mjs";
@@ -17,6 +17,7 @@ import {
   threadPackages,
 } from "./bundles.mjs";
 import { licensesOf } from "./licenses.mjs";
+import { packageRules } from "./package-rules.mjs";
 
 const dist = join(root, "dist");
 
@@ -30,6 +31,8 @@ const files = new Map([
   // With the library's shared chunks, this thread would load the whole client into its heap.
   [`${compactionThread}.js`, await bundleThread(compactionThread)],
   ["program/launch.cjs", (await bundleAlone("src/launch/from-package.ts")).code],
+  // The command writes its code cache beside its chunks.
+  ["program/.npmignore", "/*\n!/*.cjs\n"],
   [provideRequire, readFileSync(join(root, "tools/build/provide-require.mjs"))],
   ["src/main.js", 'import "../program/launch.cjs";\n'],
   [
@@ -41,6 +44,8 @@ for (const [name, text] of files) {
   mkdirSync(dirname(join(dist, name)), { recursive: true });
   writeFileSync(join(dist, name), text);
 }
+const entryFiles = [...files.keys()].filter((name) => name.startsWith("src/"));
+for (const [name, text] of packageRules(dist, entryFiles)) writeFileSync(join(dist, name), text);
 for (const folder of ["esm", "cjs", "program"]) {
   for (const name of readdirSync(join(dist, folder))) {
     if (/js$/.test(name) && !files.has(`${folder}/${name}`)) rmSync(join(dist, folder, name));
