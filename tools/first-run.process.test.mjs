@@ -6,7 +6,9 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
+  statSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
@@ -72,6 +74,22 @@ test("a global install from git fails and names a method that works", () => {
     status: 1,
     output: expect.stringContaining("npm pack URL"),
   });
+});
+
+test("npm pack omits the prepare script, and leaves package.json as it was", () => {
+  const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  expect(scripts, "A failed `npm pack` has renamed this script").toHaveProperty("prepare");
+  const clone = bareClone();
+  const manifest = { name: "portal-kv", version: "1.0.0", files: [], scripts };
+  const path = join(clone, "package.json");
+  write(clone, "package.json", manifest);
+  utimesSync(path, 1_000, 1_000);
+  writeFileSync(join(clone, "tools/prepare.mjs"), "");
+  expect(run(clone, ["npm", "pack", "--offline"])).toMatchObject({ status: 0 });
+  const packed = run(clone, ["tar", "-xOzf", "portal-kv-1.0.0.tgz", "package/package.json"]);
+  expect(JSON.parse(packed.output).scripts).not.toHaveProperty("prepare");
+  expect(readFileSync(path, "utf8")).toBe(JSON.stringify(manifest));
+  expect(statSync(path).mtimeMs).toBe(1_000_000);
 });
 
 test.each([

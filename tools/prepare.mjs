@@ -4,8 +4,8 @@
 import { buildIfStale, ensureBuilt } from "./build.mjs";
 import { fail, hasBuildTools, requireNode, say } from "./support.mjs";
 
-// npm passes --global on to the install inside its temporary clone. That installs no build tools
-// and leaves a link to the clone, which npm then deletes.
+// Before version 12, npm passes --global on to the install inside its temporary clone. That installs
+// no build tools and leaves a link to the clone, which npm then deletes.
 const isGlobalFromGit =
   process.env.npm_config_global === "true" && "_PACOTE_NO_PREPARE_" in process.env;
 

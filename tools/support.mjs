@@ -77,13 +77,7 @@ export function ensureInstalled() {
   // NODE_ENV=production or an `omit` setting would otherwise skip the compiler or its native
   // binary.
   const everything = ["--include=dev", "--include=optional"];
-  const [npm, ...words] = npmCommand([
-    "ci",
-    ...everything,
-    "--no-audit",
-    "--no-fund",
-    "--loglevel=error",
-  ]);
+  const [npm, ...words] = npmCommand(["ci", ...everything, "--no-audit", "--no-fund"]);
   const result = spawnSync(npm, words, {
     cwd: root,
     // Skip the build in the prepare script, so that a compile error is not reported as a registry
