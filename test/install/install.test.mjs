@@ -5,7 +5,7 @@
 // The long form runs every combination of package manager, source and Node version. The others use
 // each at least once.
 
-import { mkdtempSync } from "node:fs";
+import { mkdtempSync, readdirSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { afterEach, beforeAll, beforeEach, test } from "vitest";
@@ -20,6 +20,9 @@ import { checkTour } from "./tour.mjs";
 const defaultMatrix = [
   ["npm 10", "tarball", "Node 22"],
   ["npm 11", "git", "Node 24"],
+  ["npm 11", "tarball", "Node 20"],
+  ["npm 12", "tarball", "Node 26"],
+  ["npm 12", "git", "Node 26"],
   ["pnpm", "tarball", "Node 26"],
   ["yarn", "tarball", "Node 20"],
 ];
@@ -28,6 +31,7 @@ const all = Object.keys(nodes).flatMap((node) =>
     ["tarball", "git"].map((source) => [manager, source, node]),
   ),
 );
+const isSupported = ([manager, , node]) => !(manager === "npm 12" && node === "Node 20");
 
 const work = useFolder("install");
 let sources;
@@ -36,16 +40,19 @@ let folder;
 
 beforeAll(async () => {
   const shell = new Shell(root);
-  const packed = await shell.run(`npm pack --silent --ignore-scripts --pack-destination '${work}'`);
+  await shell.run(`npm pack --pack-destination '${work}'`);
   const commit = await shell.run("git rev-parse HEAD");
-  sources = { tarball: join(work, packed.trim()), git: `git+file://${root}#${commit.trim()}` };
+  sources = {
+    tarball: join(work, readdirSync(work)[0]),
+    git: `git+file://${root}#${commit.trim()}`,
+  };
 });
 beforeEach(() => {
   folder = mkdtempSync(join(work, "project-"));
 });
 afterEach(() => rm(folder, { recursive: true, force: true }));
 
-test.for(isLong ? all : defaultMatrix)(
+test.for(isLong ? all.filter(isSupported) : defaultMatrix)(
   "%s installs from %s on %s, and the package runs the README's tour",
   async ([manager, source, node]) => {
     const shell = await Shell.withTools(folder, [nodes[node], managers[manager].tool]);

@@ -9,17 +9,22 @@ export const anyPorts =
 
 const jobDone = "got hello, saw hello\n";
 
-export async function install(shell, { add }, source) {
+/** Creates a project that depends on `source`. npm must install a tarball without a warning. */
+export async function install(shell, { add, npmrcForGit }, source) {
   cpSync(join(import.meta.dirname, "project"), shell.folder, { recursive: true });
   writeFileSync(join(shell.folder, "package.json"), '{ "private": true }');
-  // pnpm builds a git dependency only if the project allows it, including the exact commit.
-  if (source.startsWith("git+")) {
+  const isGit = source.startsWith("git+");
+  if (isGit) {
+    if (npmrcForGit) writeFileSync(join(shell.folder, ".npmrc"), `${npmrcForGit}\n`);
+    // pnpm builds a git dependency only if the project allows it, including the exact commit.
     writeFileSync(
       join(shell.folder, "pnpm-workspace.yaml"),
       `onlyBuiltDependencies: ["portal-kv@${source}"]\n`,
     );
   }
-  await shell.run(`${add} '${source}'`);
+  const line = `${add} '${source}'`;
+  // pnpm and Yarn also warn about things outside the package, such as a slow registry.
+  await (add.startsWith("npm ") && !isGit ? shell.runWithoutWarning(line) : shell.run(line));
 }
 
 /** Checks put, get and watch on a server started from the command line and on an embedded one. */
@@ -47,11 +52,8 @@ export async function followBanner(shell, portal) {
 
 /** Checks the package with TypeScript 5 and Jest, as used in a typical NestJS project. */
 export async function checkCompilers(shell, tarball) {
-  await install(
-    shell,
-    { add: "npm install typescript@5.9.3 @types/node@20.19.43 jest@30.5.2" },
-    tarball,
-  );
+  await install(shell, { add: "npm install" }, tarball);
+  await shell.run("npm install typescript@5.9.3 @types/node@20.19.43 jest@30.5.2");
   await shell.run("cp typed.ts typed.mts");
   for (const [module, resolution, prefixes, more] of [
     ["commonjs", "node", [""], "--skipLibCheck"],

@@ -1,5 +1,6 @@
 // Simulates a user's terminal: a working directory, a PATH with a chosen Node and package manager,
 // and none of the environment that this repository's `npm run` and Vitest set.
+import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,10 +18,16 @@ export const nodes = {
   "Node 26": node("26.15.1"),
 };
 
-/** The package managers, each set to enforce `engines`. Yarn does so by default. */
+const npm = { add: "npm install --engine-strict", exec: "npx --no --" };
+
+/**
+ * The package managers, each set to enforce `engines`. Yarn does so by default. `npmrcForGit` is the
+ * setting that docs/start/install.md names for a Git URL.
+ */
 export const managers = {
-  "npm 10": { tool: "npm@10.9.11", add: "npm install --engine-strict", exec: "npx --no --" },
-  "npm 11": { tool: "npm@11.21.3", add: "npm install --engine-strict", exec: "npx --no --" },
+  "npm 10": { ...npm, tool: "npm@10.9.11" },
+  "npm 11": { ...npm, tool: "npm@11.21.3" },
+  "npm 12": { ...npm, tool: "npm@12.2.3", npmrcForGit: "allow-git=root" },
   pnpm: {
     tool: "pnpm@10.34.10",
     add: "pnpm add --engine-strict",
@@ -57,6 +64,13 @@ export class Shell {
     return job.output();
   }
 
+  /** Like `run`, but uses npm's default log level, and also fails if the command prints a warning. */
+  async runWithoutWarning(line) {
+    const output = await this.run(`unset npm_config_loglevel; NO_COLOR=1 ${line}`);
+    assert.deepEqual(warningsIn(output), [], `\`${line}\` printed a warning:\n${output}`);
+    return output;
+  }
+
   start(line) {
     const options = { cwd: this.folder, env: this.environment, detached: true };
     const child = spawn("/bin/sh", ["-c", line], { ...options, stdio: ["ignore", "pipe", "pipe"] });
@@ -91,6 +105,18 @@ export class Shell {
       },
     };
   }
+}
+
+/**
+ * Returns the lines with a warning from Node, a package manager or a build tool. It omits those about
+ * a setting in this machine's npmrc, which a nested npm repeats for its environment.
+ */
+function warningsIn(output) {
+  const localSettings = output.match(/(?<=^npm warn Unknown (user|global) )config ".+?"/gm) ?? [];
+  return output
+    .split("\n")
+    .filter((line) => /(\bwarn|warning|\bdeprecated)s?[\s:\]]/i.test(line))
+    .filter((line) => !localSettings.some((setting) => line.includes(setting)));
 }
 
 /**

@@ -39,7 +39,7 @@ export async function checkTour({ folder, environment }, { add }) {
   }
 }
 
-function listenFlags(client, peer) {
+export function listenFlags(client, peer) {
   const url = (port) => `http://127.0.0.1:${port}`;
   return `--listen-client-urls ${url(client)} --listen-peer-urls ${url(peer)} --listen-native-urls ''`;
 }
