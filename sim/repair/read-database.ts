@@ -38,7 +38,7 @@ export function readOpenable(files: Files): OpenableDatabase | undefined {
   if ([...filesOf(allRuns(version))].some(([name, size]) => bytesOf(name)?.length !== size))
     return undefined;
   const meta = new Map<string, Uint8Array | undefined>();
-  const history = new Map<string, Uint8Array | undefined>();
+  const chunks: string[] = [];
   const gaps: Span[] = [];
   const damaged = new Set<TableName>();
   for (const table of tableNames) {
@@ -56,7 +56,7 @@ export function readOpenable(files: Files): OpenableDatabase | undefined {
         });
         for (const [key, value] of rows) {
           if (table === "meta") meta.set(key, value);
-          if (table === "history") history.set(key, value);
+          if (table === "history" && value) chunks.push(key);
         }
       }
     }
@@ -66,8 +66,7 @@ export function readOpenable(files: Files): OpenableDatabase | undefined {
     const bytes = meta.get(key);
     return bytes ? Number(Buffer.from(bytes).readBigUInt64BE()) : absent;
   };
-  // Older runs still have the chunks that a compaction has deleted, but a read passes over those.
-  const chunks = [...history.keys()].filter((key) => history.get(key)).sort();
+  chunks.sort();
   return {
     index: number("consistentIndex", 0),
     revision: number("revision", 1),

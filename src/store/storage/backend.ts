@@ -228,7 +228,7 @@ export function locate(
 
 /** Calls `Backend.scanRows`, or emulates it with `scan` if the backend lacks it. */
 export function scanRows(
-  backend: ReadableTables,
+  backend: Pick<Backend, "scan" | "scanRows">,
   table: TableName,
   range: ScanRange,
   visit: RowVisitor,
@@ -255,7 +255,7 @@ export type ReadableTables = Tables & Pick<Backend, "view" | "locate" | "scanRow
 /** The number of leading bytes that a receiver already has of each file, by the file's id. */
 export type HeldBytes = Readonly<Record<string, number>>;
 
-export interface BackendSnapshot extends Tables {
+export interface BackendSnapshot extends Tables, Pick<Backend, "scanRows"> {
   /**
    * Copies the snapshot's files into one new archive file, on `disk` if one is given, and resolves
    * to the archive's size. Removes the partial file on failure.

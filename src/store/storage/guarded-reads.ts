@@ -1,6 +1,6 @@
 // Helpers for long tasks that read a database which may be damaged, or may close meanwhile.
 
-import { type BackendSnapshot, isDataLoss, type ReadableTables } from "./backend.ts";
+import { type BackendSnapshot, isDataLoss, type ReadableTables, scanRows } from "./backend.ts";
 
 /** Returns a view of `snapshot` whose reads fail once `signal` has aborted. */
 export function readable(snapshot: BackendSnapshot, signal: AbortSignal): ReadableTables {
@@ -9,7 +9,12 @@ export function readable(snapshot: BackendSnapshot, signal: AbortSignal): Readab
     return snapshot;
   };
   const get: ReadableTables["get"] = (table, key) => open().get(table, key);
-  return { get, view: get, scan: (table, range, visit) => open().scan(table, range, visit) };
+  return {
+    get,
+    view: get,
+    scan: (table, range, visit) => open().scan(table, range, visit),
+    scanRows: (table, range, visit) => scanRows(open(), table, range, visit),
+  };
 }
 
 /** Returns undefined if `read` runs into damage. */

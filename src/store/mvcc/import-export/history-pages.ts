@@ -11,7 +11,12 @@
 
 import { assert } from "../../../base/assert.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
-import { isDataLoss, type ReadableTables } from "../../storage/backend.ts";
+import {
+  isDataLoss,
+  type ReadableTables,
+  type RowVisitor,
+  scanRows,
+} from "../../storage/backend.ts";
 import { CurrentTable } from "../tables/current-table.ts";
 import { ChunkReader, maxChangeHeaderBytes, writeChangeHeader } from "../tables/history-chunk.ts";
 import { walkChunks } from "../tables/history-table.ts";
@@ -100,18 +105,22 @@ export class HistoryPager {
     return { ...page, changes: Buffer.concat(parts) };
   }
 
-  /** Returns the key of the last chunk that starts at or before a position, if there is one. */
+  /**
+   * Returns the key of the last chunk that starts at or before a position, if there is one. That may be
+   * a deleted chunk. Chunks never overlap or grow, so the earlier ones end before its key, and damage
+   * to them must not fail the read.
+   */
   #chunkAt({ main, sub }: Revision): Buffer | undefined {
     let found: Buffer | undefined;
-    const visit = (key: Buffer) => {
-      found = Buffer.from(key);
+    const visit: RowVisitor = ({ key, keyLength }) => {
+      found = Buffer.from(key.subarray(0, keyLength));
       return false;
     };
     // Without a lower bound, the scan would read the last block of every older run.
     for (let [top, width, end] = [main, 1, revisionKey(main, sub + 1)]; !found && top >= 0; ) {
       const start = revisionKey(Math.max(0, top - width + 1), 0);
       try {
-        this.#tables.scan("history", { start, end, reverse: true, limit: 1 }, visit);
+        scanRows(this.#tables, "history", { start, end, reverse: true, limit: 1 }, visit);
         [top, width, end] = [top - width, 4 * width, start];
       } catch (error) {
         if (!isDataLoss(error) || width === 1) throw error;

@@ -165,6 +165,7 @@ export class LsmBackend implements Backend {
       get: (table, key) => copyOf(this.#view(version[table], key)),
       scan: (table, range, visit) =>
         this.#scan(version, table, range, (row) => visit(rowKey(row), rowValue(row))),
+      scanRows: (table, range, visit) => this.#scan(version, table, range, visit, true),
       writeArchive: (path, signal, disk = this.#dependencies.disk) =>
         writeArchive(version, files, { disk, path, signal }).catch(async (error: unknown) => {
           await disk.remove(path).catch(() => {}); // the next start removes any leftover

@@ -38,10 +38,15 @@ function drawCommands(random: Random): Command[] {
 }
 
 /** `share` is the chance that the store does another step of its last compaction. */
-async function createMember(random: Random, commands: readonly Command[], share: number) {
+async function createMember(
+  random: Random,
+  commands: readonly Command[],
+  share: number,
+  tuning = tinyTuning,
+) {
   const disk = new MemoryDisk(1);
   await disk.makeFolder("/data");
-  const files = new LsmDatabaseFiles(tinyTuning, { disk, clock });
+  const files = new LsmDatabaseFiles(tuning, { disk, clock });
   const backend = await files.open("/data/db");
   const store = Store.open({ compactionBatchLimit: 1, stepKeys: 1 }, { backend });
   const compact = async (chance: number) => {
@@ -173,6 +178,20 @@ test("two members complete each other, also where one has lost the first block o
     expect(fetchedPages).toBeGreaterThan(0);
     expect(await contentsOf(store)).toEqual(expected);
   }
+});
+
+test("two members complete each other where only deleted chunks lie between their damage", async () => {
+  // Each put fills a chunk, and the compaction deletes those of revisions 3 to 11.
+  const keys = ["first", ...Array<string>(10).fill("replaced"), ..."abcdefghijklmnopqrstuvwxyz"];
+  const commands = [...keys.map((key) => [{ key, value: "v".repeat(3000) }]), keys.length];
+  const unmerged = { ...tinyTuning, l0CompactionCommits: 1000, smallBytes: 1024 * 1024 };
+  const create = (share: number) => createMember(new Random(1), commands, share, unmerged);
+  const [own, peer] = [await create(1), await create(0)];
+  own.damage("history", () => 0);
+  peer.damage("history", () => 0.2);
+  const expected = await contentsOf(Store.open({}, await create(1)));
+  expect(await contentsOf((await rebuild(own, [peer])).store)).toEqual(expected);
+  expect(await contentsOf((await rebuild(peer, [own])).store)).toEqual(expected);
 });
 
 test("takes nothing from a peer that has compacted further", async () => {
