@@ -25,7 +25,6 @@ export interface AvailabilityDependencies {
 const events = ["powerCut", "move", "damage", "restart"] as const;
 const eventsPerRun = 2;
 const probeIntervalMs = 300;
-const repairWaitMs = 20_000;
 /** The bound, in election timeouts. It allows for several split votes and a repair. */
 const boundTimeouts = 14;
 
@@ -55,25 +54,11 @@ export class AvailabilityCheck {
     heal();
     let isServing = await this.#expectService("the faults", true);
     for (const event of random.shuffle([...events]).slice(0, eventsPerRun)) {
-      if (event === "move") isServing &&= await this.#awaitRepairs();
       // The leader needs a moment to record the absence.
       isServing &&= await this.#dependencies.pass(3 * this.#options.electionTimeoutMs);
       if (isServing) isServing = await this.#play(event);
     }
     for (const machine of away) machine.isAway = false;
-  }
-
-  /**
-   * A move needs the last leader's record of the absent voters. A successor that replaces its
-   * database right after the handover has none, so the moved member would have to wait for them.
-   */
-  async #awaitRepairs(): Promise<boolean> {
-    const { oracle, pass } = this.#dependencies;
-    for (let ms = 0; ms < repairWaitMs; ms += probeIntervalMs) {
-      if (this.#present.every((one) => oracle.findDamage(one) === "")) break;
-      if (!(await pass(probeIntervalMs))) return false;
-    }
-    return true;
   }
 
   async #play(event: (typeof events)[number]): Promise<boolean> {

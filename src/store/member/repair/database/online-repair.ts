@@ -19,6 +19,7 @@ import { Status, StatusError } from "../../../../base/status.ts";
 import { delay } from "../../../../io/time/delay.ts";
 import { TimeSlicer } from "../../../../io/time/time-slicer.ts";
 import type { HistorySpan } from "../../../mvcc/import-export/history-pages.ts";
+import { noAbsences } from "../../../raft/doubt/absences.ts";
 import type { DatabaseFiles } from "../../../storage/database-files.ts";
 import { maxSalvageLogBytes } from "../../damage/damage-containment.ts";
 import { lacksSpace, mebibytesToFree } from "../../disk/disk-health.ts";
@@ -31,6 +32,7 @@ import { buildNextDatabase, installNextDatabase } from "../../snapshot/database-
 import { adviceFor, type Candidate, DonorSearch } from "../../state-transfer/donor-search.ts";
 import { type PeerPage, receiveHistory } from "../../state-transfer/history-exchange.ts";
 import { unavailable } from "../../state-transfer/unavailable.ts";
+import { readAbsences } from "../log/absence-files.ts";
 import type { RepairRecord } from "../repair-record.ts";
 import { DatabaseRebuild } from "./database-rebuild.ts";
 import { type PinnedState, withPinnedState } from "./pinned-state.ts";
@@ -108,8 +110,13 @@ export class OnlineRepair {
     // With this little space, a download could not even take the place of the damaged files.
     const isFull = (await this.#freeBytes()) < Math.min(store.size().inUseBytes, maxReservedBytes);
     for (const { id, offer } of isFull || clock.now() < downloadAtMs ? [] : candidates)
-      if (offer && (offer.index >= Math.max(1, flushedIndex) || (await this.#reaches(offer.index))))
+      if (
+        offer &&
+        (offer.index >= Math.max(1, flushedIndex) || (await this.#reaches(offer.index)))
+      ) {
+        await this.#awaitTurn([]);
         return this.#suspend("download", id);
+      }
     if (clock.now() >= this.#rebuildAtMs && (await this.#tryRebuild(peers, candidates))) {
       await this.#awaitTurn(candidates);
       return this.#suspend("install");
@@ -153,7 +160,10 @@ export class OnlineRepair {
     return totalBytes + Math.min(totalBytes, maxReservedBytes);
   }
 
-  /** Waits for a while if a peer is suspended, because long rebuilds can end at the same moment. */
+  /**
+   * Waits for a while if one of `candidates` is suspended, because long rebuilds can end at the same
+   * moment. A new leader also waits until it has recorded the absent voters.
+   */
   async #awaitTurn(candidates: readonly Candidate[]): Promise<void> {
     const { clock, signal, peerClient } = this.#dependencies;
     const { electionTimeoutMs, heartbeatMs } = this.#options;
@@ -163,8 +173,24 @@ export class OnlineRepair {
       // A member without a replica refuses this request.
       const asked = running.map(({ url }) => peerClient?.members(url, electionTimeoutMs));
       const answers = await orAborted(Promise.allSettled(asked), signal);
-      if (answers.every(({ status }) => status === "fulfilled")) return;
+      const areRunning = answers.every(({ status }) => status === "fulfilled");
+      if (areRunning && !(await this.#hasUnrecordedAbsence())) return;
     }
+  }
+
+  /**
+   * Returns true if this member leads, and a voter has neither answered nor been recorded as absent in
+   * its term. If the term ended now, a member whose directory has moved would wait for that voter.
+   */
+  async #hasUnrecordedAbsence(): Promise<boolean> {
+    const { disk, replica, signal } = this.#dependencies;
+    const { raw } = replica.repairParts;
+    const { progress } = raw.status();
+    const silent = progress.filter((one) => !one.isLearner && one.match === 0 && !one.recentActive);
+    if (silent.length === 0) return false;
+    const stored = readAbsences(disk, logFolderOf(this.#options), true).catch(() => noAbsences);
+    const { term, matches } = await orAborted(stored, signal);
+    return term !== raw.term || silent.some(({ id }) => !matches.has(id));
   }
 
   #freeBytes(): Promise<number> {
@@ -181,8 +207,11 @@ export class OnlineRepair {
     const { disk, replica, replacement, signal, onRemedy } = this.#dependencies;
     const { containment } = replica.repairParts;
     // A failed replica cannot vote for its successor, which may need that vote.
-    if (replica.isLeader && donor !== undefined)
+    if (replica.isLeader && donor !== undefined) {
       await replica.reconfigurer.moveLeader(donor, this.#options.electionTimeoutMs).catch(() => {});
+      // A donor that is stopping hands the leadership back.
+      await this.#awaitTurn([]);
+    }
     if (signal.aborted || !containment.damage || !containment.isRepairable)
       return disk.remove(replacement.rebuiltFolder);
     onRemedy(remedy);
