@@ -1,8 +1,11 @@
 // Checks the oracle's decisions, because an oracle that is too lenient would hide lost writes.
 
 import { expect, it } from "vitest";
+import { encodeReport } from "../../src/store/raft/doubt/inquiry.ts";
 import { makeMessage } from "../../src/store/raft/make-message.ts";
 import { MessageType } from "../../src/store/raft/message.ts";
+import type { LogPosition } from "../../src/store/raft/raft-log.ts";
+import { at, reportOf } from "../../src/store/raft/testing/evidence.ts";
 import { CopyLedger, type Holdings } from "./copy-ledger.ts";
 
 /** Term 2 has the entries 4 to 7, and one follower has acknowledged those up to 6. */
@@ -32,16 +35,6 @@ it.each([
   expect(createLedger().judge(voters)).toBe(outlook);
 });
 
-it("allows waiting if a majority has lost different entries at the same index", () => {
-  const ledger = createLedger();
-  const voters = [disk([4, 5, 6]), disk([4, 5, 6]), disk([])];
-  ledger.noteHoldings(1n, disk([7]));
-  expect(ledger.judge(voters)).toBe("heals");
-  ledger.noteHoldings(2n, disk([7], {}, 3));
-  expect(ledger.judge(voters)).toBe("mayWait");
-  expect(ledger.judge([disk([4, 5, 6, 7]), ...voters.slice(1)])).toBe("heals");
-});
-
 it("excuses a loss only after a warning, and never an assertion", () => {
   const ledger = createLedger();
   const excused = () =>
@@ -54,4 +47,50 @@ it("excuses a loss only after a warning, and never an assertion", () => {
   expect(excused()).toEqual(["progress"]);
   ledger.hasWarned = true;
   expect(excused()).toEqual(["progress", "equal state"]);
+});
+
+/** Members 1 and 2 have lost different entries at index 7, and member 3 has lost its log. */
+function createBlockedLedger() {
+  const ledger = createLedger();
+  ledger.noteHoldings(1n, disk([7]));
+  ledger.noteHoldings(2n, disk([7], {}, 3));
+  report(ledger, 1n, at(6, 2), at(7, 2));
+  report(ledger, 2n, at(6, 2), at(7, 3));
+  report(ledger, 3n, at(3, 1));
+  return ledger;
+}
+
+function report(ledger: CopyLedger, from: bigint, last: LogPosition, held = last): void {
+  const message = makeMessage(MessageType.preVoteResp, (from % 3n) + 1n, from, 4);
+  ledger.noteMessage({ ...message, ...encodeReport(reportOf({ last, held })) });
+}
+
+it("excuses only the wait of a majority that has lost different entries at one index", () => {
+  const ledger = createBlockedLedger();
+  expect(ledger.judge([disk([4, 5, 6]), disk([4, 5, 6]), disk([])])).toBe("heals");
+  const properties = ["progress", "availability", "equal state"];
+  expect(properties.filter((property) => ledger.excuses({ property, text: "" }))).toEqual([
+    "progress",
+  ]);
+});
+
+it.each<[string, (ledger: CopyLedger) => void]>([
+  ["one of the entries has left no trace", (ledger) => report(ledger, 2n, at(6, 2))],
+  ["a log still has one of them", (ledger) => report(ledger, 1n, at(7, 2))],
+  ["two members have held the same one", (ledger) => ledger.noteHoldings(3n, disk([7]))],
+  [
+    "there is a leader",
+    (ledger) => ledger.noteMessage(makeMessage(MessageType.heartbeat, 2n, 1n, 5)),
+  ],
+  [
+    "a member reports an entry that it never held",
+    (ledger) => {
+      report(ledger, 2n, at(6, 2));
+      report(ledger, 3n, at(3, 1), at(7, 2));
+    },
+  ],
+])("does not excuse a wait for different entries if %s", (_, change) => {
+  const ledger = createBlockedLedger();
+  change(ledger);
+  expect(ledger.excuses({ property: "progress", text: "" })).toBe(false);
 });

@@ -1,10 +1,11 @@
 // Decides whether a sound copy of every write that may have been acknowledged still exists. It
-// learns which entries matter from the Raft messages and the disks, and shares no code with the
-// repair.
+// learns which entries matter from the Raft messages and the disks, and shares only a codec with
+// the repair.
 //
 // The ledger errs in one direction. It requires every entry that two members have held in its own
 // term, which includes all that a group of two or more voters can have committed.
 
+import { decodeReport, type Report } from "../../src/store/raft/doubt/inquiry.ts";
 import { type Message, MessageType } from "../../src/store/raft/message.ts";
 import type { Violation } from "../checkers/history.ts";
 
@@ -45,6 +46,8 @@ export class CopyLedger {
   readonly #starts = new Map<number, { readonly index: number; readonly previousTerm: number }>();
   /** For each term, the last of its entries that each member has ever held. */
   readonly #reached = new Map<number, Map<bigint, number>>();
+  /** Each member's last report on its log, since a leader last sent anything. */
+  readonly #reports = new Map<bigint, Report>();
   /** The last term that has committed an entry. Its log supersedes those of earlier terms. */
   #committedTerm = 0;
   #ledTerm = 0;
@@ -55,7 +58,11 @@ export class CopyLedger {
     return { term: this.#ledTerm, index: Math.max(0, ...indexes) };
   }
 
-  noteMessage({ type, from, to, term, index, logTerm, entries, commit, reject }: Message): void {
+  noteMessage(message: Message): void {
+    const { type, from, to, term, index, logTerm, entries, commit, reject } = message;
+    const report = type === MessageType.preVoteResp && decodeReport(message);
+    if (report) this.#reports.set(from, report);
+    if (type === MessageType.app || type === MessageType.heartbeat) this.#reports.clear();
     const firstIndex = this.#starts.get(term)?.index ?? Number.POSITIVE_INFINITY;
     if (type === MessageType.appResp && !reject && index >= firstIndex) {
       this.#noteHeld(from, index, term);
@@ -88,21 +95,7 @@ export class CopyLedger {
     }
     if (voters.every(({ commit }) => commit < missing)) return "mayLose";
     const hasDatabase = voters.some(({ databaseIndex }) => databaseIndex !== undefined);
-    return missing === 0 && hasDatabase && !this.#hasMajorityGap(voters) ? "heals" : "mayWait";
-  }
-
-  /**
-   * Returns true if a majority has held an entry at the first index of which no copy remains. The
-   * members then wait even if those entries differed, because their terms were lost with them.
-   */
-  #hasMajorityGap(voters: readonly Holdings[]): boolean {
-    let gap = 1 + Math.max(0, ...voters.map(({ databaseIndex }) => databaseIndex ?? 0));
-    while (voters.some(({ entries }) => entries.has(gap))) gap++;
-    const holders = new Set<bigint>();
-    for (const [term, reached] of this.#reached)
-      for (const [id, index] of reached)
-        if (term >= this.#committedTerm && index >= gap) holders.add(id);
-    return holders.size > voters.length / 2;
+    return missing === 0 && hasDatabase ? "heals" : "mayWait";
   }
 
   lowerTo(outlook: Outlook): void {
@@ -112,8 +105,29 @@ export class CopyLedger {
   /** Returns true if the damage so far permits the violation. */
   excuses({ property }: Violation): boolean {
     if (property === "assertion") return false;
+    if (property === "progress" && this.isBlockedByRivalEntries()) return true;
     if (property === "progress" || property === "availability") return this.outlook !== "heals";
     return this.outlook === "mayDiverge" || (this.outlook === "mayLose" && this.hasWarned);
+  }
+
+  /**
+   * Returns true if there is no leader, and a majority truthfully reports that it has held the index
+   * after the best log, each member with a different entry. None of those was committed, so the outlook
+   * is still `heals`. A report does not show that the entries differed, and the members wait.
+   */
+  isBlockedByRivalEntries(): boolean {
+    const reports = [...this.#reports.values()];
+    const [best] = reports.sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index);
+    if (best === undefined) return false;
+    const holdersByTerm = [...this.#reached]
+      .filter(([term]) => term >= this.#committedTerm)
+      .map(([, reached]) => [...reached].flatMap(([id, at]) => (at > best.last.index ? id : [])));
+    if (holdersByTerm.some((ids) => ids.length > 1)) return false;
+    const holders = new Set(holdersByTerm.flat());
+    const aware = best.voters.filter(
+      (id) => holders.has(id) && (this.#reports.get(id)?.held.index ?? 0) > best.last.index,
+    );
+    return aware.length > best.voters.length / 2;
   }
 
   #noteHeld(id: bigint, index: number, term: number): void {

@@ -127,6 +127,9 @@ export class RepairRun {
       "repaired.database": statuses.reduce((sum, { repaired }) => sum + repaired.database, 0),
       [`outlook.${this.#oracle.ledger.outlook}`]: 1,
       waited: Number(this.#isWaiting),
+      "waited.rivalEntries": Number(
+        this.#isWaiting && this.#oracle.ledger.isBlockedByRivalEntries(),
+      ),
       diverged: Number(this.hasDiverged),
     };
   }
