@@ -28,13 +28,9 @@ async function findFailingRun({ scenario: name, fault, violates, plant }: Plante
 
 describe("finds each bug planted in the handling of kept data", () => {
   for (const bug of plantedDataBugs) {
-    it.runIf(bug.fault ? isLong : !isShort)(
-      bug.name,
-      async () => {
-        const run = await findFailingRun(bug);
-        expect((await run()).violation).toBeUndefined();
-      },
-      300_000,
-    );
+    it.runIf(bug.fault ? isLong : !isShort)(bug.name, async () => {
+      const run = await findFailingRun(bug);
+      expect((await run()).violation).toBeUndefined();
+    });
   }
 });

@@ -174,8 +174,4 @@ const seeds = first
   ? Array.from({ length: (last as number) - first + 1 }, (_, i) => first + i)
   : byLength({ short: [firstSeed], full: [firstSeed, firstSeed + 1] });
 
-it.each(seeds)(
-  "never returns a value that was replaced before the get began (seed %i)",
-  run,
-  60_000,
-);
+it.each(seeds)("never returns a value that was replaced before the get began (seed %i)", run);

@@ -250,7 +250,7 @@ test("`secrets set` succeeds if the rollback of a concurrent deploy keeps the va
   await succeed("deploy");
   const { io, err } = testIo({ env: operator });
   const exitCode = runCommandLine(["secrets", "set", "KEY=new"], io);
-  await expect.poll(async () => (await recordOf("racing")).generation, { timeout: 10_000 }).toBe(2);
+  await expect.poll(async () => (await recordOf("racing")).generation).toBe(2);
   // This is the planner's rollback. It is stopped, so that it completes without an agent.
   const record = { ...(await recordOf("racing")), generation: 3, stopped: true };
   const rollback = { generation: 3, takesBack: 2, state: "rolled-back", message: "no migration" };

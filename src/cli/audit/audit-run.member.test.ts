@@ -80,7 +80,7 @@ test.runIf(process.platform === "linux")(
     await using portal = await Portal.start({ memory: true, flags: { "audit-log": "/dev/full" } });
     const health = () => run(["cluster", "health"], { PORTAL_ENDPOINTS: portal.endpoints.join() });
     await expect
-      .poll(health, { timeout: 15_000 })
+      .poll(health)
       .toContainEqual(expect.stringMatching(/^warning +audit +.*full or slow/));
   },
 );

@@ -8,6 +8,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest"
 import { BackupWorld, Member, ok, right, run } from "../../../test/support/backup-world.ts";
 import { freePorts } from "../../../test/support/free-ports.mjs";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
+import { patience } from "../../base/testing/patience.ts";
 import { Kv } from "../../client/kv/kv.ts";
 import { fullName } from "../../operations/backup/backup-names.ts";
 import { MemberSnapshots } from "../../store/member/snapshot/member-snapshots.ts";
@@ -89,7 +90,7 @@ test("a voter is preferred to a learner", async () => {
     string,
   ];
   const add = () => voter.client.cluster.memberAdd([peerUrl], { learner: true });
-  const { members } = await vi.waitFor(add, { timeout: 30_000, interval: 250 });
+  const { members } = await vi.waitFor(add, { ...patience, interval: 250 });
   const learner = new Member(world, url, {
     name: "learner",
     "initial-cluster": members.map((one) => `${one.name || "learner"}=${one.peerUrls}`).join(),

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
+import { patience } from "../../base/testing/patience.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { Transport } from "../connection/grpc-transport.ts";
 import { compare, op } from "../index.ts";
@@ -120,7 +121,7 @@ describeStores("ttl/", (store) => {
     await client.put("k0", "1", { ttlMs: dayMs });
     await store.client.put("guest", "1", { lease: await leaseOf("k0") });
     for (let at = 1; at <= 300; at++) await client.put(`k${at % 5}`, "1", { ttlMs: at * dayMs });
-    await vi.waitFor(async () => expect((await alive()).length).toBeLessThan(60), 30_000);
+    await vi.waitFor(async () => expect((await alive()).length).toBeLessThan(60), patience);
     expect(await client.count({ all: true })).toBe(6);
   });
 

@@ -19,7 +19,7 @@ const ttlMs = 600_000;
 const countContenders = async (name: string) =>
   (await client.kv.count({ prefix: `${name}/` })).count;
 const untilContenders = (name: string, count: number) =>
-  expect.poll(() => countContenders(name), { timeout: 30_000 }).toBe(count);
+  expect.poll(() => countContenders(name)).toBe(count);
 
 test("grants a lock in request order, also within a namespace", async () => {
   const space = client.namespace("space/");

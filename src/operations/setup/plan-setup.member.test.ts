@@ -87,7 +87,7 @@ test("a second run completes one that was interrupted at any change", async () =
     await admin.delete(keys.agent("one"));
     await admin.auth.disable();
   }
-}, 120_000);
+});
 
 test("a later run keeps edits, earlier flags and the agent's name, and the front door keeps running", async () => {
   await setUp({ publicAddress: "example.com" });

@@ -192,11 +192,11 @@ describe.each(libraries)("%s", (_, grpc) => {
     );
     const credentials = create.createCertificateProviderChannelCredentials(provider, provider);
     const call = (name: string) => callUnary(dial(grpc, address, expecting(name), credentials), 1);
-    await expect.poll(() => call("ann"), { timeout: 20_000 }).toBe("ann");
+    await expect.poll(() => call("ann")).toBe("ann");
     expect(
       (await callUnary(dial(grpc, address, expecting("ann"), createSsl(ann.certificate)), 1)).code,
     ).toBe(14);
     save(bob);
-    await expect.poll(() => call("bob"), { timeout: 20_000 }).toBe("bob");
+    await expect.poll(() => call("bob")).toBe("bob");
   });
 });

@@ -186,5 +186,5 @@ test("the gRPC proxy checks its own health with its renewed certificate", async 
   await issue("renewed.pem", 300);
   const tls = { ca: authority.cert, ...(await authority.issue("probe")) };
   const health = () => fetchMetrics(`https://${address}`, tls, 60_000, "/proxy/health");
-  await expect.poll(health, { timeout: 20_000 }).toContain('"true"');
+  await expect.poll(health).toContain('"true"');
 });

@@ -5,6 +5,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { patience } from "../../../base/testing/patience.ts";
 import { Scratch } from "../scratch.ts";
 import { connectS3 } from "./s3-client.ts";
 import { S3Storage, type S3StorageOptions } from "./s3-storage.ts";
@@ -330,7 +331,7 @@ describe("a role", () => {
     const keys = { AccessKeyId: testKeys.id, SecretAccessKey: "secret", Token: "token" };
     const body = JSON.stringify({ ...keys, Expiration: new Date(Date.now() + 3_600_000) });
     sts.fault = () => ({ status: 200, body });
-    await vi.waitFor(() => storage.remove(url), 5_000);
+    await vi.waitFor(() => storage.remove(url), patience);
     expect(sts.requests.at(-1)?.headers.authorization).toBe("second");
   });
 });

@@ -123,7 +123,7 @@ test("a replacement with the same name and address can be interrupted at any cha
     expect((await cluster.plan(current)).steps).toEqual([]);
   }
   expect(cluster.voterCounts.slice(5)).not.toContain(1);
-}, 240_000);
+});
 
 test("a server without a member can be interrupted at any change while it joins", async () => {
   await using servers = await startServers(3);
@@ -144,7 +144,7 @@ test("a server without a member can be interrupted at any change while it joins"
       );
     }
   }
-}, 240_000);
+});
 
 test("a machine is refused before it changes if it would clash with a server", async () => {
   await using servers = await startServers(3);

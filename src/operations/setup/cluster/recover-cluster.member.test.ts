@@ -108,7 +108,7 @@ test("a recovery can lose its power at any change, and be repeated", async () =>
     expect(one.running.get("portal-agent")?.get(settingsPath("agent"))).not.toContain("10.0.0.2");
   }
   expect(refusals).toBeGreaterThan(0);
-}, 240_000);
+});
 
 test("a recovery that is refused, declined or fails leaves the server as it was", async () => {
   const { cluster, machines } = await startServers(3, [2]);

@@ -126,7 +126,7 @@ describe.each(libraries)("a channel of %s", (_, grpc) => {
       ).length;
   }
 
-  const polling = { interval: 1, timeout: 20_000 };
+  const polling = { interval: 1 };
 
   it.each([
     // grpc-js may never try an endpoint that connects after another has reported its load.

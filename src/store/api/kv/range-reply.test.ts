@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { isShort, scaled } from "../../../../test/support/length.ts";
+import { patience } from "../../../base/testing/patience.ts";
 import { KeyValue } from "../../../wire/generated/kv.ts";
 import { RangeResponse } from "../../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
@@ -353,7 +354,7 @@ test.each([1, 200, 2000])("sends no part of a refused response of %i keys", asyn
     long,
     isRefused,
   );
-  await vi.waitFor(() => expect(isRefused).toHaveBeenCalledOnce());
+  await vi.waitFor(() => expect(isRefused).toHaveBeenCalledOnce(), patience);
   for (const spy of sends) expect(spy).not.toHaveBeenCalled();
   expect([long.count, long.heldBytes]).toEqual([0, 0]);
 });

@@ -187,7 +187,6 @@ test.each([
       expect(countLostReads(world, twin)).toBe(0);
     }
   },
-  120_000,
 );
 
 test("fails only the write that needs the block, and records it for a salvage", async () => {

@@ -86,31 +86,27 @@ test.each([
     byLength({ short: 104, full: 20, long: 4 }),
     (bytes: Buffer, at: number) => bytes.subarray(0, at),
   ],
-])(
-  "%s anywhere leaves the whole log or a doubt that covers it",
-  async (_, step, damage) => {
-    const sound = await written();
-    expect(sound.segments).toHaveLength(2);
-    for (const path of [...sound.segments, vote]) {
-      for (let at = 0; at < usedBytes(sound.disk.bytesOf(path)); at += step) {
-        const { disk } = await written();
-        disk.replace(path, damage(disk.bytesOf(path), at));
-        const { entries, hardState, doubt, nodeId } = await open(disk);
-        const place = `${path} at ${at}`;
-        expect({ nodeId, ...hardState }, place).toMatchObject({
-          nodeId: ids.nodeId,
-          term: 3,
-          vote: 5n,
-        });
-        const count = doubt ? Math.max(0, (hardState?.commit ?? 0) - start.index) : undefined;
-        expect(entries.slice(0, count), place).toEqual(unapplied.slice(0, count));
-        expect(doubt?.term ?? 3, place).toBe(3);
-        if (doubt?.isEndKnown) expect(doubt.held, place).toEqual({ index: 20, term: 3 });
-      }
+])("%s anywhere leaves the whole log or a doubt that covers it", async (_, step, damage) => {
+  const sound = await written();
+  expect(sound.segments).toHaveLength(2);
+  for (const path of [...sound.segments, vote]) {
+    for (let at = 0; at < usedBytes(sound.disk.bytesOf(path)); at += step) {
+      const { disk } = await written();
+      disk.replace(path, damage(disk.bytesOf(path), at));
+      const { entries, hardState, doubt, nodeId } = await open(disk);
+      const place = `${path} at ${at}`;
+      expect({ nodeId, ...hardState }, place).toMatchObject({
+        nodeId: ids.nodeId,
+        term: 3,
+        vote: 5n,
+      });
+      const count = doubt ? Math.max(0, (hardState?.commit ?? 0) - start.index) : undefined;
+      expect(entries.slice(0, count), place).toEqual(unapplied.slice(0, count));
+      expect(doubt?.term ?? 3, place).toBe(3);
+      if (doubt?.isEndKnown) expect(doubt.held, place).toEqual({ index: 20, term: 3 });
     }
-  },
-  120_000,
-);
+  }
+});
 
 test("a log whose last sectors are zeroed never looks intact, and an intact one always does", async () => {
   for (let size = 380; size < 440; size += 4) {
