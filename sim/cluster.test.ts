@@ -1,13 +1,13 @@
 // Checks that the cluster simulation is deterministic and that the first seeds pass. `npm run sim -- --ci`
 // and the release checks run many more seeds.
 
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, it, vi } from "vitest";
 import { EntryReader } from "../src/store/wal/entry-reader.ts";
 import { byLength, isShort } from "../test/support/length.ts";
 import { runClusterSeed } from "./cluster.ts";
 import { lastTestedSeed } from "./tested-seeds.ts";
 
-const maxSeeds = byLength({ short: 1, full: 10, long: lastTestedSeed.cluster });
+const maxSeeds = byLength({ short: 1, full: lastTestedSeed.cluster });
 
 it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runClusterSeed(7);
@@ -18,24 +18,30 @@ it.skipIf(isShort)("produces the same run for the same seed", async () => {
   expect((await runClusterSeed(8)).digest).not.toBe(first.digest);
 });
 
-it("maintains every cluster invariant under fault injection", async () => {
-  const total: Record<string, number> = {};
-  const backlogReads = vi.spyOn(EntryReader.prototype, "read");
-  onTestFinished(() => backlogReads.mockRestore());
-  for (let seed = 1; seed <= maxSeeds; seed++) {
+/** The counts of each seed that has run. */
+const runs: object[] = [];
+
+it.each(Array.from({ length: maxSeeds }, (_, at) => at + 1))(
+  "maintains every cluster invariant under fault injection (seed %i)",
+  async (seed) => {
+    using backlogReads = vi.spyOn(EntryReader.prototype, "read");
     const { violation, counts } = await runClusterSeed(seed);
     const text = `${violation?.property}: ${violation?.text}`;
     expect(violation, `npm run sim -- --seed ${seed}\n${text}`).toBeUndefined();
-    for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
-  }
-  if (isShort) return;
-  // Check coverage: the simulation is only useful if all these events occur in it.
+    runs.push({ ...counts, backlogReads: backlogReads.mock.calls.length });
+  },
+);
+
+it.skipIf(isShort)("reaches every kind of event in those seeds", () => {
+  const total: Record<string, number> = {};
+  for (const [name, count] of runs.flatMap(Object.entries))
+    total[name] = (total[name] ?? 0) + count;
   expect(total.ok).toBeGreaterThan(100 * maxSeeds);
   expect(total.unknown).toBeGreaterThan(maxSeeds);
   expect(total.terms).toBeGreaterThan(2 * maxSeeds);
   expect(total.starts).toBeGreaterThan(4 * maxSeeds);
   expect(total.snapshots).toBeGreaterThan(maxSeeds / 6);
-  expect(backlogReads.mock.calls.length).toBeGreaterThanOrEqual(Math.ceil(maxSeeds / 20));
+  expect(total.backlogReads).toBeGreaterThanOrEqual(Math.ceil(maxSeeds / 20));
   expect(total.permissionRounds).toBeGreaterThan(maxSeeds / 2);
   expect(total.membershipChanges).toBeGreaterThan(maxSeeds / 6);
 });

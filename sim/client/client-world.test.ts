@@ -2,18 +2,21 @@
 // with `npm run sim -- --ci`.
 
 import { expect, it } from "vitest";
-import { byLength, isShort } from "../../test/support/length.ts";
+import { byLength, isLong, isShort } from "../../test/support/length.ts";
 import { lastTestedSeed } from "../tested-seeds.ts";
 import { runClientSeed } from "./client-world.ts";
 
 const maxSeeds = byLength({ short: 1, full: 5, long: lastTestedSeed.client });
 
-it.skipIf(isShort).each([1, 9])("produces the same run each time for seed %i", async (seed) => {
-  const first = await runClientSeed(seed, { recordsEvents: true });
-  const again = await runClientSeed(seed, { recordsEvents: true });
-  expect(again.eventLog.lines()).toEqual(first.eventLog.lines());
-  expect(again.counts).toEqual(first.counts);
-});
+it.skipIf(isShort).each(isLong ? [1, 9] : [9])(
+  "produces the same run each time for seed %i",
+  async (seed) => {
+    const first = await runClientSeed(seed, { recordsEvents: true });
+    const again = await runClientSeed(seed, { recordsEvents: true });
+    expect(again.eventLog.lines()).toEqual(first.eventLog.lines());
+    expect(again.counts).toEqual(first.counts);
+  },
+);
 
 it("keeps the client's rules while members crash and pause, and requests arrive late", async () => {
   const total: Record<string, number> = {};

@@ -23,3 +23,9 @@ export function byLength<Value>(values: { short: Value; full: Value; long?: Valu
 export function scaled(runs: number): number {
   return Math.ceil(runs / byLength({ short: 10, full: 3, long: 1 }));
 }
+
+/**
+ * The step of a costly loop that interrupts an operation at each of its points. The long form tries
+ * every point, and the others a sample.
+ */
+export const sweepStride = isLong ? 1 : 3;

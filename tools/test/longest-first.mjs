@@ -46,6 +46,7 @@ export const longTests = [
   ...bufferTests,
   "src/cli/backup/backup-cluster.member.test.ts",
   "src/operations/statefulset/start-pod.member.test.ts",
+  "sim/cluster.",
   "sim/",
   "test/dashboard/",
   "test/released/",

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { sweepStride } from "../../../test/support/length.ts";
 import { Client, type ClientOptions } from "../../client/client.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
@@ -71,7 +72,7 @@ test("planning changes nothing", async () => {
 });
 
 test("a second run completes one that was interrupted at any change", async () => {
-  for (let changes = 0, isComplete = false; !isComplete; changes++) {
+  for (let changes = 0, isComplete = false; !isComplete; changes += sweepStride) {
     host = newHost();
     host.changesLeft = changes;
     await setUp().catch(() => undefined);

@@ -1,5 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { expect, test, vi } from "vitest";
+import { sweepStride } from "../../../../test/support/length.ts";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { Status } from "../../../base/status.ts";
 import { PortalError } from "../../../client/errors.ts";
@@ -109,7 +110,7 @@ test("a replacement with the same name and address can be interrupted at any cha
   await using servers = await startServers(3);
   const { cluster, machines, join } = servers;
   let current = machines[2];
-  for (let changes = 0, isComplete = false; !isComplete; changes++) {
+  for (let changes = 0, isComplete = false; !isComplete; changes += sweepStride) {
     current.isDead = true;
     current = cluster.machine("three", "10.0.0.3");
     current.changesLeft = changes;
@@ -128,7 +129,7 @@ test("a replacement with the same name and address can be interrupted at any cha
 test("a server without a member can be interrupted at any change while it joins", async () => {
   await using servers = await startServers(3);
   const { cluster, join } = servers;
-  for (let changes = 0, isComplete = false; !isComplete; changes++) {
+  for (let changes = 0, isComplete = false; !isComplete; changes += sweepStride) {
     const machine = cluster.machine(`spare-${changes}`);
     machine.changesLeft = changes;
     await cluster.setUp(machine, { join }).catch((error) => {

@@ -2,6 +2,7 @@
 
 import { dirname } from "node:path/posix";
 import { beforeEach, describe, expect, test, vi } from "vitest";
+import { sweepStride } from "../../../../test/support/length.ts";
 import { silentLogger } from "../../../base/log/logger.ts";
 import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
 import { type Inode, MemoryFileSystem } from "../../../io/testing/memory-file-system.ts";
@@ -140,7 +141,7 @@ describe.each(layouts)("with a %s at %s", (kind, level) => {
   // In the other layouts, the entries disappear with the volume, so nothing can be written to them.
   if (kind !== "link" && dirname(level) === folder)
     test("replacements survive an unmount at any point of their takeover", async () => {
-      for (let call = 1; ; call++) {
+      for (let call = 1; ; call += sweepStride) {
         await reset();
         await fillVolume();
         await replace(one, "db.sqlite3", database("new"));
