@@ -35,7 +35,7 @@ const bufferTests = [
  */
 export const longTests = [
   "test/cluster/disasters.",
-  "test/interop/mixed.",
+  "test/interop/mixed/",
   "test/interop/members/",
   "test/interop/porcupine/",
   "test/security/attacks.",

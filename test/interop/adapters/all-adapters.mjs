@@ -7,8 +7,14 @@ import { rateLimitTests } from "./rate-limit-tests.mjs";
 import { sessionTests } from "./session-tests.mjs";
 import { unstorageTests } from "./unstorage-tests.mjs";
 
-/** `start` starts the store. Each test gets an empty namespace as `store.client`. */
 export function testAdapters(start) {
+  const store = useStore(start);
+  for (const declare of [keyvTests, unstorageTests, sessionTests, rateLimitTests]) declare(store);
+  return store;
+}
+
+/** `start` starts the store. Each test gets an empty namespace as `store.client`. */
+export function useStore(start) {
   const clients = [];
   let [server, shared, tests] = [undefined, undefined, 0];
   const store = {
@@ -19,6 +25,7 @@ export function testAdapters(start) {
   };
   beforeAll(async () => {
     server = await start();
+    store.server = server;
     store.endpoints = server.endpoints;
     shared = server.client ?? new Client({ endpoints: server.endpoints, timeoutMs: 60_000 });
   });
@@ -30,6 +37,5 @@ export function testAdapters(start) {
     await Promise.all([shared, ...clients].map((client) => client.close()));
     await server.stop();
   });
-  for (const declare of [keyvTests, unstorageTests, sessionTests, rateLimitTests]) declare(store);
   return store;
 }

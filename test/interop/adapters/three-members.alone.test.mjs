@@ -1,56 +1,21 @@
-// Runs the tests of all adapters on three members, and kills or stops the leader during some of them.
-// They need an idle machine, because a stopping leader has only 5 s to finish thousands of writes.
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+// Kills the leader of three members while all adapters serve requests. The test needs an idle machine,
+// because it allows for the effects of only one election.
+import { beforeEach, describe, expect, test } from "vitest";
 import { KeyvPortal } from "../../../src/adapters/keyv.ts";
 import { portalDriver } from "../../../src/adapters/unstorage.ts";
 import { isUnavailable } from "../../../src/index.ts";
-import { startCluster } from "../../support/cluster.mjs";
-import { testAdapters } from "./all-adapters.mjs";
+import { useStore } from "./all-adapters.mjs";
 import { startLimitedApp } from "./rate-limit-tests.mjs";
 import { startSessionApp } from "./session-tests.mjs";
 import { require } from "./support.mjs";
-
-/**
- * The tests during which the leader is killed. The others that count or that have a short TTL cannot
- * tolerate a repeated write or an election.
- */
-const killedTests = /a late save.*destroy/;
-/** These make unconditional writes, which a kill can fail. The leader is stopped gracefully instead. */
-const stoppedTests = /an object containing a buffer|namespaced clear|thousands/;
+import { connectTo, restartMembers, startThreeMembers } from "./three-members.mjs";
 
 describe("three members", () => {
-  let cluster;
-  let killed;
-  const store = testAdapters(async () => {
-    cluster = await startCluster({ kinds: ["portal", "portal", "portal"], hasProxies: false });
-    return { endpoints: cluster.endpoints, stop: () => cluster.stop() };
-  });
-  /** Connects the test's client to the leader or to a follower, and resolves to the leader. */
-  const connectTo = async (role) => {
-    const first = (await cluster[role]()).endpoint;
-    store.client = store.newClient([first, ...cluster.endpoints.filter((one) => one !== first)]);
-    return cluster.leader();
-  };
-
-  beforeEach(async ({ task }) => {
-    const isKilled = killedTests.test(task.name);
-    if (!isKilled && !stoppedTests.test(task.name)) return;
-    const leader = await connectTo("leader");
-    // The kill follows the test's first write, so that it interrupts the next requests. On the same
-    // connection, that write's reply arrives with its event.
-    const watcher = store.client.watch({ all: true });
-    await watcher.ready;
-    killed = watcher[Symbol.asyncIterator]()
-      .next()
-      .then(() => (isKilled ? leader.kill() : leader.terminate()));
-  });
-  afterEach(async () => {
-    await killed;
-    for (const member of cluster.members) if (!member.isRunning) await member.start();
-  });
+  const store = useStore(startThreeMembers);
+  beforeEach(() => restartMembers(store));
 
   test.each(["leader", "follower"])("a kill fails no web request through a %s", async (role) => {
-    const leader = await connectTo(role);
+    const leader = await connectTo(store, role);
     const { steps, limiter } = await openWorkload(store.client);
     let [rounds, endRound] = [0, Number.POSITIVE_INFINITY];
     const lanes = steps.map(async (step) => {

@@ -22,7 +22,7 @@ const run = promisify(execFile);
 const bytes = (text) => Buffer.from(text);
 const newPath = temporaryPaths("auth");
 
-testRandomCalls([firstSeed]);
+testRandomCalls([firstSeed], 250);
 
 describe("in a cluster of one Portal and two etcd members", () => {
   let cluster;

@@ -9,14 +9,16 @@ import { cheapPasswords, serverKinds, startServerForTest } from "../fixtures.mjs
 import { AuthSteps, outcomeOf } from "./auth-steps.mjs";
 
 export const authArgs = [cheapPasswords, "--auth-token-ttl=3600"];
-const steps = byLength({ short: 700, full: 700, long: 2_000 });
+const defaultSteps = byLength({ short: 700, full: 700, long: 2_000 });
 
 /** Defines one test for each seed. */
-export function testRandomCalls(seeds) {
-  test.each(seeds)(`returns the same responses as etcd to ${steps} calls with seed %i`, compare);
+export function testRandomCalls(seeds, steps = defaultSteps) {
+  test.each(seeds)(`returns the same responses as etcd to ${steps} calls with seed %i`, (seed) =>
+    compare(seed, steps),
+  );
 }
 
-async function compare(seed) {
+async function compare(seed, steps) {
   const random = new Seeded(seed);
   const servers = await Promise.all(
     serverKinds.map((kind) => startServerForTest(kind, { args: authArgs })),

@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeAll, onTestFinished, test } from "vitest";
 import { allKeys, Client, op } from "../../../dist/src/client/index.js";
-import { mainScript } from "../../support/servers.mjs";
-import { until } from "../../support/until.mjs";
+import { portalScript } from "../../support/servers.mjs";
+import { patienceMs, until } from "../../support/until.mjs";
 import { binary } from "../binaries.mjs";
 import { runProgram, startProgram, startServer, temporaryPaths } from "../fixtures.mjs";
 
@@ -25,7 +25,7 @@ const restores = [
 
 /**
  * Defines the tests for a source of this kind, which depend on their order. With `isBrief`, they
- * only take the backups and restore them once to each kind of server.
+ * restore once to each kind of server, and omit the damaged files.
  */
 export function testBackupChain(kind, { isBrief = false } = {}) {
   const fresh = temporaryPaths("backup");
@@ -33,7 +33,7 @@ export function testBackupChain(kind, { isBrief = false } = {}) {
   const chain = { kind, fresh, hashes: new Map() };
   beforeAll(async () => {
     const source = await startServer(kind);
-    chain.client = new Client({ endpoints: [source.endpoint] });
+    chain.client = new Client({ endpoints: [source.endpoint], timeoutMs: patienceMs });
     chain.endpoint = `--endpoints=${source.endpoint}`;
     chain.folder = fresh("backups");
     return async () => {
@@ -43,8 +43,7 @@ export function testBackupChain(kind, { isBrief = false } = {}) {
   });
   testBackups(chain);
   testRestores(chain, isBrief ? restores.slice(-2) : restores);
-  if (isBrief) return;
-  testCorruption(chain);
+  if (!isBrief) testCorruption(chain);
   testRejections(chain);
 }
 
@@ -96,7 +95,7 @@ function testRestores(chain, cases) {
       assert.equal((await runProgram(binary("etcdutl"), args)).status, 0);
     }
     const server = await startServer(target, { dataDir });
-    const restored = new Client({ endpoints: [server.endpoint] });
+    const restored = new Client({ endpoints: [server.endpoint], timeoutMs: patienceMs });
     try {
       assert.deepEqual(await stateAt(restored, to), wanted);
       const { hash, hashRevision } = await restored.maintenance.hashKv();
@@ -242,8 +241,8 @@ function testRejections(chain) {
   test("--every takes backups until it is interrupted", async () => {
     const { client, endpoint } = chain;
     const watched = fresh("every");
-    const args = [mainScript, "backup", watched, "--every", "1s", endpoint];
-    const { child, exited } = startProgram(process.execPath, args);
+    const args = ["backup", watched, "--every", "1s", endpoint];
+    const { child, exited } = startProgram(portalScript, args);
     let writes = 0;
     await until("there are two increments", async () => {
       await client.put("every", String(writes++));
@@ -265,7 +264,7 @@ function filesIn(folder, ending) {
 }
 
 function portal(...args) {
-  return runProgram(process.execPath, [mainScript, ...args]);
+  return runProgram(portalScript, args);
 }
 
 async function ok(...args) {
@@ -305,6 +304,7 @@ function startWrites(client, leases) {
       } else if (i % 11 === 0)
         await client.put(`l/${i % 40}`, `${i}`, { lease: leases[i % leases.length] });
       else await client.put(key, Buffer.alloc((i * 37) % 3_000, i % 256));
+      await sleep(5);
     }
   })();
   return {

@@ -1,6 +1,5 @@
-// Tests the backups of Portal in full, and those of a real etcd briefly.
+// Tests the backups of a real etcd briefly. The tests in src/cli/backup/ back up Portal.
 import { describe } from "vitest";
 import { testBackupChain } from "./backup-chain.mjs";
 
-describe("portal", () => testBackupChain("portal"));
 describe("etcd", () => testBackupChain("etcd", { isBrief: true }));

@@ -2,4 +2,4 @@
 import { firstSeed } from "../../support/length.ts";
 import { testRandomFiles } from "./random-files.mjs";
 
-testRandomFiles(firstSeed + 10, 30);
+testRandomFiles(firstSeed + 3, 37);

@@ -16,7 +16,7 @@ import { dump, run, same, testRandomFiles } from "./random-files.mjs";
 
 const newPath = temporaryPaths("bbolt");
 
-testRandomFiles(firstSeed, 10);
+testRandomFiles(firstSeed, 3);
 
 test("bbolt reads a large file that Portal wrote", async () => {
   const path = newPath("large.db");

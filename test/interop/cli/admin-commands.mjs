@@ -10,7 +10,7 @@ import { etcdctl, portal } from "./tools.mjs";
 const root = ["--user", "root:rp"];
 
 /** Defines the tests, with Portal's CLI against a server of this kind. They depend on their order. */
-export function compareAdminCommands(kind) {
+export function compareAdminCommands(kind, runPortal = portal.run) {
   const servers = {};
   beforeAll(async () => {
     const args = [cheapPasswords];
@@ -18,7 +18,7 @@ export function compareAdminCommands(kind) {
     servers.ours = await startServer(kind, { args });
   });
   afterAll(() => Promise.all(Object.values(servers).map((server) => server.stop())));
-  session(servers);
+  session(servers, runPortal);
   locks(servers);
   elections(servers);
 }
@@ -40,12 +40,14 @@ function mask(output) {
 }
 
 /** Runs each command with both tools, and compares the output and exit code. */
-function session(servers) {
+function session(servers, runPortal) {
   const same = (args, { input = "", exitCodeOnly = false } = {}) =>
     test(`same as etcdctl: ${JSON.stringify(args)}`, async () => {
+      // The program that `lock` starts writes to the real standard output.
+      const run = args[0] === "lock" ? portal.run : runPortal;
       const [expected, actual] = await Promise.all([
         etcdctl.run(servers.theirs.endpoint, args, input),
-        portal.run(servers.ours.endpoint, args, input),
+        run(servers.ours.endpoint, args, input),
       ]);
       if (!exitCodeOnly) assert.equal(mask(actual.stdout), mask(expected.stdout));
       assert.equal(actual.status, expected.status, `${actual.stderr}\n--\n${expected.stderr}`);

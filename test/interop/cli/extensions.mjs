@@ -5,7 +5,7 @@ import { beforeAll, test } from "vitest";
 import { portalScript } from "../../support/servers.mjs";
 import { until } from "../../support/until.mjs";
 import { closedEndpoint, runProgram, startServer } from "../fixtures.mjs";
-import { plainEnv, portal } from "./tools.mjs";
+import { plainEnv, portal, runInProcess } from "./tools.mjs";
 
 /** Defines the tests against a server of this kind. */
 export function testExtensions(kind) {
@@ -63,7 +63,7 @@ export function testExtensions(kind) {
       ["endpoint", "hashkv"],
       ["get", "t", "--count-only"],
     ]) {
-      const { status, stdout } = await run([...args, "-w", "table"]);
+      const { status, stdout } = await runInProcess(endpoint, [...args, "-w", "table"]);
       assert.equal(status, 0);
       assert.ok(Buffer.from(stdout, "latin1").toString().includes("│"), args.join(" "));
     }
@@ -75,7 +75,7 @@ export function testExtensions(kind) {
         { length: 100 },
         (_, index) => `put big/${String(start + index).padStart(5, "0")} ${"x".repeat(500)}`,
       );
-      assert.equal((await run(["txn"], `\n${puts.join("\n")}\n\n\n`)).status, 0);
+      assert.equal((await runInProcess(endpoint, ["txn"], `\n${puts.join("\n")}\n\n\n`)).status, 0);
     }
     const keys = (await output(["get", "--prefix", "big/", "--keys-only"])).split("\n");
     assert.equal(keys.filter((key) => key !== "").length, 2_000);

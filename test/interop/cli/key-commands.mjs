@@ -20,7 +20,7 @@ const initialKeys = {
 };
 
 /** Defines the comparisons against a server of this kind. They depend on their order. */
-export function compareKeyCommands(kind) {
+export function compareKeyCommands(kind, runPortal = portal.run) {
   let server;
   let client;
   /** The id that replaces the argument "LEASE". */
@@ -48,7 +48,7 @@ export function compareKeyCommands(kind) {
       await before?.();
       const theirs = await etcdctl.run(server.endpoint, words, input);
       await before?.();
-      const ours = await portal.run(server.endpoint, words, input);
+      const ours = await runPortal(server.endpoint, words, input);
       if (!exitCodeOnly) assert.equal(mask(ours.stdout), mask(theirs.stdout));
       assert.equal(ours.status, theirs.status, `${ours.stderr}\n--\n${theirs.stderr}`);
     });

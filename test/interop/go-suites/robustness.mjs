@@ -12,30 +12,33 @@ import { isOnEtcd, patternOf } from "./go-test.mjs";
 const exploratory = (name) => `TestRobustnessExploratory/${name}`;
 const regression = (name) => `TestRobustnessRegression/${name}`;
 
-/** CI runs each fixed fault once, and a random fault on each size of cluster. */
+/** CI runs one fixed fault each for the log, the database and replication. */
 export const ciScenarios = [
-  exploratory("EtcdTrafficDeleteLeases/ClusterOfSize1"),
-  exploratory("KubernetesLowTraffic/ClusterOfSize3"),
   regression("Issue14370"), // A crash before a WAL write.
-  regression("Issue14685"), // A crash during defragmentation.
-  regression("Issue15220"), // A kill.
-  regression("Issue18089"), // A delayed watch response.
   regression("Issue19179"), // A crash during compaction.
   regression("Issue15271"), // A partition that ends with a snapshot.
 ];
 
-/** These repeat the same faults with other traffic or on another size of cluster. */
 export const releaseScenarios = [
-  exploratory("EtcdHighTraffic/ClusterOfSize1"),
-  exploratory("EtcdHighTraffic/ClusterOfSize3"),
-  exploratory("EtcdTrafficDeleteLeases/ClusterOfSize3"),
-  exploratory("KubernetesHighTraffic/ClusterOfSize1"),
-  exploratory("KubernetesHighTraffic/ClusterOfSize3"),
-  exploratory("KubernetesLowTraffic/ClusterOfSize1"),
+  regression("Issue14685"), // A crash during defragmentation.
+  regression("Issue15220"), // A kill.
+  regression("Issue18089"), // A delayed watch response.
   regression("Issue13766"),
   regression("Issue17529"),
   regression("Issue17780"),
   regression("Issue20221"),
+];
+
+/** These cannot be repeated, so they belong to the search and not to a gate. */
+export const exploratoryScenarios = [
+  exploratory("EtcdHighTraffic/ClusterOfSize1"),
+  exploratory("EtcdHighTraffic/ClusterOfSize3"),
+  exploratory("EtcdTrafficDeleteLeases/ClusterOfSize1"),
+  exploratory("EtcdTrafficDeleteLeases/ClusterOfSize3"),
+  exploratory("KubernetesHighTraffic/ClusterOfSize1"),
+  exploratory("KubernetesHighTraffic/ClusterOfSize3"),
+  exploratory("KubernetesLowTraffic/ClusterOfSize1"),
+  exploratory("KubernetesLowTraffic/ClusterOfSize3"),
 ];
 
 /** Matches the scenarios that set a named failpoint. A normal build of etcd has no failpoints. */

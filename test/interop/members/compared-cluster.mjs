@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { freePorts } from "../../support/free-ports.mjs";
-import { mainScript, spawnServer } from "../../support/servers.mjs";
+import { portalScript, spawnServer } from "../../support/servers.mjs";
 import { until } from "../../support/until.mjs";
 import { binary } from "../binaries.mjs";
 import { runProgram } from "../fixtures.mjs";
@@ -55,7 +55,7 @@ export class ComparedCluster {
 
   #spawn(member, initialMembers, state, flags) {
     const command = [
-      ...(this.#kind === "etcd" ? [binary("etcd")] : [process.execPath, mainScript, "etcd"]),
+      ...(this.#kind === "etcd" ? [binary("etcd")] : [portalScript, "etcd"]),
       `--name=${member.name}`,
       `--data-dir=${this.#dataDir(member)}`,
       `--listen-client-urls=${member.client}`,

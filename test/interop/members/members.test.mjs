@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeAll, describe, test } from "vitest";
-import { mainScript } from "../../support/servers.mjs";
+import { portalScript } from "../../support/servers.mjs";
 import { ComparedCluster, members } from "./compared-cluster.mjs";
 
 /**
@@ -168,7 +168,7 @@ describe("Portal answers etcdctl as etcd does", () => {
 
 describe("Portal's CLI prints what etcdctl prints", () => {
   const options = { kind: "portal", flags: ["--strict-reconfig-check=false"] };
-  compareSteps(formats, options, { ...options, tool: [process.execPath, mainScript] });
+  compareSteps(formats, options, { ...options, tool: [portalScript] });
 });
 
 /**

@@ -19,12 +19,12 @@ const corruptedCopies = 6;
  */
 const maxUnknownCalls = 4;
 
-/** Declares the test of a cluster with `size` members, and its control. */
-export function declareHistoryTests(size) {
+/** Declares the test of a cluster with `size` members, and its control. `pauseMs` paces each client. */
+export function declareHistoryTests(size, { pauseMs }) {
   let history;
 
   test(`${size} members stay linearizable under every fault (seed ${firstSeed})`, async () => {
-    history = await recordHistory(size, new Seeded(firstSeed + size));
+    history = await recordHistory(size, pauseMs, new Seeded(firstSeed + size));
     // The verdict has the numbers of calls and keys.
     expect(checkHistory(history)).toMatch(/^ok [1-9]/);
   });
@@ -41,7 +41,7 @@ export function declareHistoryTests(size) {
  * Injects every fault once, in random order, under load. Resolves to the recorded calls as register
  * operations.
  */
-async function recordHistory(size, random) {
+async function recordHistory(size, pauseMs, random) {
   const cluster = await startCluster({
     kinds: Array.from({ length: size }, () => kind),
     etcdBinary: kind === "etcd" ? binary("etcd") : undefined,
@@ -49,7 +49,7 @@ async function recordHistory(size, random) {
   });
   try {
     const members = () => cluster.members;
-    const load = new RecordedLoad({ members, random, clients: 10, keys: 16, pauseMs: 6 });
+    const load = new RecordedLoad({ members, random, clients: 10, keys: 16, pauseMs });
     try {
       await injectDisasters(cluster, random.shuffled(Object.keys(disasters)), random, {
         durationMs: 1_200,
@@ -99,8 +99,7 @@ function toLine({ key, input, output, invokedAt, returnedAt }, client) {
  */
 function withStaleRead(history, random) {
   const unknown = history.filter(({ output }) => output === undefined);
-  const candidates = [];
-  for (const [index, call] of history.entries()) {
+  for (const [index, call] of random.shuffled([...history.entries()])) {
     if (call.input.kind !== "read") continue;
     const earlier = unknown.filter(
       (one) => one.key === call.key && one.invokedAt < call.returnedAt,
@@ -120,10 +119,8 @@ function withStaleRead(history, random) {
         write.input.value !== call.output.value &&
         writes.some((later) => later.invokedAt > write.returnedAt),
     );
-    if (older) candidates.push({ index, older });
+    if (older)
+      return history.with(index, { ...call, output: { kind: "value", value: older.input.value } });
   }
-  const { index, older } = random.pick(candidates);
-  const copy = [...history];
-  copy[index] = { ...copy[index], output: { kind: "value", value: older.input.value } };
-  return copy;
+  throw new Error("the history has no read that can be made stale");
 }

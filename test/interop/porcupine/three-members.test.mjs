@@ -1,4 +1,4 @@
 // Checks the history of three members for linearizability.
 import { declareHistoryTests } from "./histories.mjs";
 
-declareHistoryTests(3);
+declareHistoryTests(3, { pauseMs: 30 });

@@ -1,4 +1,4 @@
-// Tests --bbolt-on-stop across power cuts and full disks. test/interop/takeover.test.mjs starts a real
+// Tests --bbolt-on-stop across power cuts and full disks. test/interop/takeover/ starts a real
 // etcd on the result.
 
 import { expect, test } from "vitest";

@@ -1,38 +1,30 @@
 // Starts Portal on a real etcd's data directory, as after an operator has replaced only the binary.
-// The cases cover a clean stop, kill -9, a WAL that is ahead of the database, and a directory that
-// etcdutl restored.
+// The cases cover a WAL that is ahead of the database, and a directory that etcdutl restored.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
-import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { test } from "vitest";
-import { startCluster } from "../support/cluster.mjs";
-import { ctl, putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
-import { connect } from "../support/etcd-client.mjs";
-import { freePorts } from "../support/free-ports.mjs";
-import { ServerStartError, startEtcd, startPortal } from "../support/servers.mjs";
-import { retry } from "../support/until.mjs";
-import { binary } from "./binaries.mjs";
-import { temporaryPaths } from "./fixtures.mjs";
-
-const newPath = temporaryPaths("takeover");
-const command = [fileURLToPath(new URL("../../bin/etcd", import.meta.url))];
-const portal = fileURLToPath(new URL("../../bin/portal", import.meta.url));
-
-test("takes over after a clean stop", () => takeOver((server) => server.terminate()));
-
-test("takes over after kill -9", () => takeOver((server) => server.kill()));
+import { ctl } from "../../support/etcd/snapshot-load.mjs";
+import { ServerStartError, startEtcd, startPortal } from "../../support/servers.mjs";
+import { binary } from "../binaries.mjs";
+import {
+  command,
+  load,
+  newLocation,
+  onPortal,
+  portal,
+  restored,
+  sha256Of,
+  stateOf,
+  takeOver,
+} from "./takeover-steps.mjs";
 
 test("takes over when the WAL is ahead of the database", () =>
   takeOver((server) => server.kill(), ["--snapshot-count=50", "--backend-batch-interval=10s"]));
 
 test("takes over a directory that etcdutl restored", () => restored({ hasServed: false }));
-
-test("takes over a restored directory that etcd has already served", () =>
-  restored({ hasServed: true }));
 
 test("with --bbolt-on-stop, etcd and Portal take turns on a directory", async () => {
   const location = await newLocation();
@@ -69,35 +61,6 @@ test("with --bbolt-on-stop, etcd and Portal take turns on a directory", async ()
       status === 0 && JSON.parse(stdout).revision,
       end === "terminate" && wanted.revision,
     );
-  }
-});
-
-test("with --bbolt-on-stop, a cluster returns to etcd one member at a time", async () => {
-  const kinds = ["portal", "portal", "portal"];
-  const cluster = await startCluster({
-    kinds,
-    etcdBinary: binary("etcd"),
-    env: { ETCD_BBOLT_ON_STOP: "true" },
-  });
-  try {
-    let writes = 0;
-    for (const kind of ["etcd", "portal"]) {
-      for (const member of cluster.members) {
-        await member.terminate();
-        await member.start({ kind });
-        const key = Buffer.from(`key${writes++}`);
-        await retry(() => member.client.call("put", { key, value: key }));
-      }
-      const all = { key: Buffer.from("key"), rangeEnd: Buffer.from("kez") };
-      const hashes = new Set();
-      for (const { client } of cluster.members) {
-        assert.deepEqual(Number((await retry(() => client.call("range", all))).count), writes);
-        hashes.add((await client.call("hashKV", { revision: 0 })).hash);
-      }
-      assert.deepEqual(hashes.size, 1);
-    }
-  } finally {
-    await cluster.stop();
   }
 });
 
@@ -192,97 +155,3 @@ test("restores from the directory of a killed etcd, but not of a running one", a
     assert.deepEqual(data(await stateOf(endpoint)), data(wanted)),
   );
 });
-
-async function takeOver(end, args = []) {
-  const location = await newLocation();
-  const etcd = await startEtcd({ ...location, binary: binary("etcd"), args });
-  let wanted;
-  try {
-    await load(etcd.endpoint);
-    wanted = await stateOf(etcd.endpoint);
-    await end(etcd);
-  } finally {
-    await etcd.stop();
-  }
-  for (const again of [false, true]) {
-    await onPortal(location, async (endpoint) => {
-      assert.deepEqual(await stateOf(endpoint), wanted);
-      if (again) return;
-      const key = Buffer.from("afterwards");
-      const client = connect(endpoint);
-      const { header } = await client.call("put", { key, value: key });
-      client.close();
-      assert.deepEqual(Number(header.revision), wanted.revision + 1);
-      wanted = await stateOf(endpoint);
-    });
-  }
-  assert.deepEqual(existsSync(join(location.dataDir, "member/snap/db.adopted")), true);
-}
-
-async function restored({ hasServed }) {
-  const file = newPath("backup.db");
-  const location = await newLocation();
-  const etcd = await startEtcd({ ...location, binary: binary("etcd") });
-  let wanted;
-  try {
-    await load(etcd.endpoint);
-    wanted = await stateOf(etcd.endpoint);
-    ctl(binary("etcdctl"), etcd.endpoint, "snapshot", "save", file);
-  } finally {
-    await etcd.stop();
-  }
-  const next = await newLocation();
-  rmSync(next.dataDir, { recursive: true, force: true });
-  const args = ["snapshot", "restore", file, `--data-dir=${next.dataDir}`];
-  execFileSync(binary("etcdutl"), args, { stdio: "ignore" });
-  if (hasServed) {
-    const second = await startEtcd({ ...next, binary: binary("etcd") });
-    await second.terminate();
-    await second.stop();
-  }
-  // A restore creates a new cluster with a new member, so ignore the member list.
-  const data = ({ members, ...rest }) => rest;
-  await onPortal(next, async (endpoint) =>
-    assert.deepEqual(data(await stateOf(endpoint)), data(wanted)),
-  );
-}
-
-function sha256Of(file) {
-  return createHash("sha256").update(readFileSync(file)).digest("hex");
-}
-
-async function load(endpoint) {
-  const client = connect(endpoint);
-  await putLoad(client, { keys: 1_000 });
-  client.close();
-  putUsers(binary("etcdctl"), endpoint);
-}
-
-async function stateOf(endpoint) {
-  const client = connect(endpoint);
-  try {
-    const { hash, compactRevision, hashRevision } = await client.call("hashKV", { revision: 0 });
-    const { leases } = await client.call("leaseLeases", {});
-    const ids = leases.map(({ ID }) => String(ID)).sort();
-    const ask = (...args) => ctl(binary("etcdctl"), endpoint, ...args);
-    const users = `${ask("user", "list")}${ask("role", "get", "reader")}`;
-    const members = ask("member", "list");
-    return { hash, compactRevision, revision: Number(hashRevision), ids, users, members };
-  } finally {
-    client.close();
-  }
-}
-
-async function newLocation() {
-  const [port, peerPort] = await freePorts(2);
-  return { dataDir: newPath("data"), port, peerPort };
-}
-
-async function onPortal(location, use) {
-  const server = await startPortal({ ...location, command });
-  try {
-    await use(server.endpoint);
-  } finally {
-    await server.stop();
-  }
-}

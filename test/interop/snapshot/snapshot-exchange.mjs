@@ -7,19 +7,19 @@ import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
-import { connect } from "../support/etcd-client.mjs";
-import { freePorts } from "../support/free-ports.mjs";
-import { mainScript, startEtcd, startPortal } from "../support/servers.mjs";
-import { retry } from "../support/until.mjs";
-import { binary } from "./binaries.mjs";
-import { closedEndpoint, serverKinds, temporaryPaths } from "./fixtures.mjs";
+import { putLoad, putUsers } from "../../support/etcd/snapshot-load.mjs";
+import { connect } from "../../support/etcd-client.mjs";
+import { freePorts } from "../../support/free-ports.mjs";
+import { portalScript, startEtcd, startPortal } from "../../support/servers.mjs";
+import { retry } from "../../support/until.mjs";
+import { binary } from "../binaries.mjs";
+import { closedEndpoint, serverKinds, temporaryPaths } from "../fixtures.mjs";
 
 const newPath = temporaryPaths("snapshot");
-const etcdScript = fileURLToPath(new URL("../../bin/etcd", import.meta.url));
+const etcdScript = fileURLToPath(new URL("../../../bin/etcd", import.meta.url));
 const etcdctl = (...args) => run(binary("etcdctl"), args);
 const etcdutl = (...args) => run(binary("etcdutl"), args);
-const portal = (...args) => run(process.execPath, [mainScript, ...args]);
+const portal = (...args) => run(portalScript, args);
 /**
  * The functions that start each kind of server, and that save and restore snapshots with its tools.
  */
@@ -36,14 +36,19 @@ const sides = {
   },
 };
 
-describe.each(serverKinds)("a snapshot of %s", (from) => {
+/**
+ * Defines the tests for a snapshot of this kind of server. With `isBrief`, only the other kind
+ * restores it, and only etcd's snapshot goes through the variations.
+ */
+export function testSnapshotOf(from, { isBrief = false } = {}) {
+  const targets = serverKinds.filter((kind) => !isBrief || kind !== from);
   let server;
   let wanted;
   /** The file that each kind of tool saved. */
   const saved = {};
   beforeAll(async () => {
     server = await sides[from].start({});
-    await load(server.endpoint, from);
+    await load(server.endpoint, from, isBrief ? { keys: 500, largeBytes: 310_000 } : {});
     wanted = await stateOf(server.endpoint);
   });
   afterAll(() => server?.stop());
@@ -54,7 +59,7 @@ describe.each(serverKinds)("a snapshot of %s", (from) => {
     await sameStatus(saved[tool], wanted.revision);
   });
 
-  test.each(serverKinds)("is restored and served by %s", async (to) => {
+  test.each(targets)("is restored and served by %s", async (to) => {
     const { restore, start } = sides[to];
     const dataDir = newPath("data");
     await restore(saved.etcd, `--data-dir=${dataDir}`);
@@ -66,7 +71,9 @@ describe.each(serverKinds)("a snapshot of %s", (from) => {
     await onServer(start, dataDir, (endpoint) => checkWritesSurvived(endpoint, wanted));
   });
 
-  test.each(serverKinds)("is restored with --bump-revision and served by %s", async (to) => {
+  if (isBrief && from !== "etcd") return;
+
+  test.each(targets)("is restored with --bump-revision and served by %s", async (to) => {
     const { restore, start } = sides[to];
     const dataDir = newPath("data");
     await restore(saved.etcd, `--data-dir=${dataDir}`, "--bump-revision=1000", "--mark-compacted");
@@ -120,9 +127,10 @@ describe.each(serverKinds)("a snapshot of %s", (from) => {
       assert.deepEqual(await stateOf(endpoint), wanted);
     });
   });
-});
+}
 
-describe("an invalid restore", () => {
+/** Defines the tests of restores that the tools of these kinds must reject. */
+export function testInvalidRestores(tools) {
   let file;
   beforeAll(async () => {
     file = newPath("db");
@@ -132,7 +140,7 @@ describe("an invalid restore", () => {
     });
   });
 
-  describe.each(serverKinds)("with %s's tool", (tool) => {
+  describe.each(tools)("with %s's tool", (tool) => {
     const restore = (from, ...flags) =>
       sides[tool].restore(from, `--data-dir=${newPath("data")}`, ...flags);
 
@@ -170,7 +178,7 @@ describe("an invalid restore", () => {
     );
     await fails(restored, "not an intact database file");
   });
-});
+}
 
 /** Writes the test data to a server. On etcd, it also adds users. */
 async function load(endpoint, from, options = {}) {

@@ -1,21 +1,17 @@
-// Tests clusters that mix Portal with real etcd 3.7.3 members. One Portal and two etcd members go
-// through writes, leader changes, crashes and catch-up, and must hold the same data at every
-// revision. Then an etcd cluster is replaced by Portal one member at a time without downtime, and
-// replaced back.
+// Provides the steps and checks for clusters that mix Portal with real etcd members.
 //
 // Set PORTAL_TEST_SERVER=etcd to use etcd in Portal's place, which validates the tests themselves.
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { beforeAll, beforeEach, describe, test } from "vitest";
-import { startCluster } from "../support/cluster.mjs";
-import { disasters, injectDisasters } from "../support/disasters.mjs";
-import { equalHashes, moveLeader } from "../support/etcd/cluster-steps.mjs";
-import { RecordedLoad, readChanges } from "../support/recorded-load.mjs";
-import { Seeded } from "../support/seeded.mjs";
-import { retry } from "../support/until.mjs";
-import { binary } from "./binaries.mjs";
+import { startCluster } from "../../support/cluster.mjs";
+import { disasters, injectDisasters } from "../../support/disasters.mjs";
+import { equalHashes, moveLeader } from "../../support/etcd/cluster-steps.mjs";
+import { RecordedLoad, readChanges } from "../../support/recorded-load.mjs";
+import { Seeded } from "../../support/seeded.mjs";
+import { retry } from "../../support/until.mjs";
+import { binary } from "../binaries.mjs";
 
-const portal = process.env.PORTAL_TEST_SERVER ?? "portal";
+export const portal = process.env.PORTAL_TEST_SERVER ?? "portal";
 const bytes = (text) => Buffer.from(text);
 const everything = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };
 /**
@@ -26,79 +22,11 @@ const entriesToLag = 600;
 const args = [`--snapshot-count=${snapshotEntries}`, "--snapshot-catchup-entries=50"];
 let written = 0;
 
-describe("one Portal and two etcd members", () => {
-  let cluster;
-  beforeAll(async () => {
-    const kinds = [portal, "etcd", "etcd"];
-    cluster = await startCluster({ kinds, etcdBinary: binary("etcd"), args });
-    return () => cluster.stop();
-  });
-  const positions = [
-    ["Portal", 0],
-    ["the first etcd", 1],
-    ["the second etcd", 2],
-  ];
+export function startMixedCluster(kinds) {
+  return startCluster({ kinds, etcdBinary: binary("etcd"), args });
+}
 
-  test("all members report the same member list", () => sameMemberLists(cluster));
-
-  test("a write through any member is readable through every member", () => writeAndRead(cluster));
-
-  test("a watch on any member sees writes through the others", () => watchAcross(cluster));
-
-  describe.each(positions)("with %s as leader", (_name, index) => {
-    beforeEach(() => moveLeader(cluster, cluster.members[index]));
-
-    test("writes through every member leave equal hashes", async () => {
-      await writeAndRead(cluster);
-      await equalHashes(cluster);
-    });
-
-    test("a lease is kept alive and expires without keepalives", () =>
-      Promise.all(cluster.members.map((member) => checkLeaseLifetime(cluster, member))));
-
-    test("compaction leaves equal hashes", async () => {
-      await compact(cluster);
-      await equalHashes(cluster);
-    });
-  });
-
-  test.each(positions)("%s rejoins after it is killed", async (_name, index) => {
-    const member = cluster.members[index];
-    await member.kill();
-    try {
-      for (const other of cluster.running) await put(other, "while-away", member.name);
-    } finally {
-      await member.start();
-    }
-    await writeAndRead(cluster);
-    await equalHashes(cluster);
-  });
-
-  test("Portal lags and catches up by snapshot from etcd", () =>
-    lagAndReturn(cluster, cluster.members[0], cluster.members[1]));
-
-  test.each(positions.slice(1))("%s lags and catches up by snapshot from Portal", (_name, index) =>
-    lagAndReturn(cluster, cluster.members[index], cluster.members[0]),
-  );
-
-  test("injected faults lose no acknowledged write and leave equal hashes", () =>
-    disastersTogether(cluster));
-});
-
-describe("a cluster under write load, one member at a time and through learners,", () => {
-  let cluster;
-  beforeAll(async () => {
-    const kinds = ["etcd", "etcd", "etcd"];
-    cluster = await startCluster({ kinds, etcdBinary: binary("etcd"), args });
-    return () => cluster.stop();
-  });
-
-  test("replaces etcd with Portal", () => replaceAllMembers(cluster, portal));
-
-  test("replaces Portal with etcd", () => replaceAllMembers(cluster, "etcd"));
-});
-
-function put(member, key, value) {
+export function put(member, key, value) {
   return retry(
     () => member.client.call("put", { key: bytes(key), value: bytes(value) }, { timeoutMs: 2_000 }),
     30_000,
@@ -110,7 +38,7 @@ async function get(member, key) {
   return kvs[0] && Buffer.from(kvs[0].value).toString();
 }
 
-async function sameMemberLists(cluster) {
+export async function sameMemberLists(cluster) {
   const lists = await Promise.all(
     cluster.members.map(async ({ client }) => {
       const { header, members } = await client.call("memberList", { linearizable: true });
@@ -127,7 +55,7 @@ async function sameMemberLists(cluster) {
   for (const list of lists) assert.deepEqual(list, lists[0], "members");
 }
 
-async function writeAndRead(cluster) {
+export async function writeAndRead(cluster) {
   for (const writer of cluster.members) {
     written += 1;
     const key = `written-${written}`;
@@ -138,7 +66,7 @@ async function writeAndRead(cluster) {
   }
 }
 
-async function watchAcross(cluster) {
+export async function watchAcross(cluster) {
   for (const watcher of cluster.members) {
     const watch = watcher.client.open("watch");
     const key = bytes("watched");
@@ -161,7 +89,7 @@ async function watchAcross(cluster) {
  * Grants a lease at `member` and renews it through each member in turn. Then lets it expire, and
  * checks that its key is deleted everywhere.
  */
-async function checkLeaseLifetime(cluster, member) {
+export async function checkLeaseLifetime(cluster, member) {
   const { ID } = await member.client.call("leaseGrant", { TTL: 4 });
   const key = bytes(`leased-${ID}`);
   await member.client.call("put", { key, value: bytes("1"), lease: ID });
@@ -182,7 +110,7 @@ async function checkLeaseLifetime(cluster, member) {
   }, 20_000);
 }
 
-async function compact(cluster) {
+export async function compact(cluster) {
   const [member] = cluster.members;
   for (let count = 0; count < 30; count += 1)
     await put(member, `compacted-${count % 3}`, `${count}`);
@@ -197,7 +125,7 @@ async function compact(cluster) {
  * Kills `member`, writes more entries than the log retains, and restarts it while `leader` is the
  * leader.
  */
-async function lagAndReturn(cluster, member, leader) {
+export async function lagAndReturn(cluster, member, leader) {
   await moveLeader(cluster, leader);
   await member.kill();
   const writer = cluster.running.find((other) => other !== leader) ?? leader;
@@ -215,7 +143,7 @@ async function lagAndReturn(cluster, member, leader) {
   assert.deepEqual(kvs.length, other.kvs.length, `keys at ${member.name}`);
 }
 
-async function disastersTogether(cluster) {
+export async function disastersTogether(cluster) {
   const random = new Seeded(23);
   const load = new RecordedLoad({ members: () => cluster.members, random, clients: 8, pauseMs: 8 });
   const names = random.shuffled(Object.keys(disasters).filter((name) => name !== "replaceMember"));
@@ -255,7 +183,8 @@ async function readChangesSinceCompaction(member) {
   return readChanges(member, Math.max(2, compactRevision + 1));
 }
 
-async function replaceAllMembers(cluster, kind) {
+/** Replaces each of `members` with a new member of this kind, under write load and through a learner. */
+export async function replaceMembers(cluster, kind, members = [...cluster.members]) {
   let isOver = false;
   let acknowledged = 0;
   const writing = (async () => {
@@ -273,7 +202,7 @@ async function replaceAllMembers(cluster, kind) {
       await sleep(20);
     }
   })();
-  for (const old of [...cluster.members]) {
+  for (const old of members) {
     const fresh = await cluster.grow(kind, { isLearner: true });
     const leader = await cluster.leader();
     await retry(() => leader.client.call("memberPromote", { ID: fresh.id }, { timeoutMs: 10_000 }));

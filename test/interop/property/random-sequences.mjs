@@ -12,13 +12,13 @@ import {
   watch,
   withBase,
   withoutUnwantedValues,
-} from "../support/etcd/commands.mjs";
-import { connect } from "../support/etcd-client.mjs";
-import { byLength, firstSeed } from "../support/length.ts";
-import { startEtcd, startPortal } from "../support/servers.mjs";
-import { binary } from "./binaries.mjs";
+} from "../../support/etcd/commands.mjs";
+import { connect } from "../../support/etcd-client.mjs";
+import { byLength, firstSeed } from "../../support/length.ts";
+import { startEtcd, startPortal } from "../../support/servers.mjs";
+import { patienceMs } from "../../support/until.mjs";
+import { binary } from "../binaries.mjs";
 
-const seeds = [0, 1, 2, 3].map((offset) => firstSeed + offset);
 const sequencesPerSeed = byLength({ short: 4, full: 38, long: 150 });
 const leaseIds = [501n, 502n, 503n];
 const everything = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };
@@ -27,61 +27,67 @@ const eventWaitMs = 300;
 const servers = {};
 const clients = {};
 
-beforeAll(async () => {
-  servers.portal = await startPortal({});
-  servers.etcd = await startEtcd({ binary: binary("etcd") });
-  for (const [name, { endpoint }] of Object.entries(servers)) clients[name] = connect(endpoint);
-});
-afterAll(async () => {
-  for (const client of Object.values(clients)) client.close();
-  await Promise.all(Object.values(servers).map((server) => server.stop()));
-});
+/** Starts both servers for the calling file, and defines a test for each seed. */
+export function testSequences(seeds) {
+  beforeAll(async () => {
+    servers.portal = await startPortal({});
+    servers.etcd = await startEtcd({ binary: binary("etcd") });
+    for (const [name, { endpoint }] of Object.entries(servers)) clients[name] = connect(endpoint);
+  });
+  afterAll(async () => {
+    for (const client of Object.values(clients)) client.close();
+    await Promise.all(Object.values(servers).map((server) => server.stop()));
+  });
 
-test.each(seeds)("the sequences of seed %i have the same results", async (seed) => {
-  await fc.assert(
-    fc.asyncProperty(
-      fc.array(command, { minLength: 4, maxLength: 30 }),
-      fc.array(watch, { minLength: 1, maxLength: 3 }),
-      compareSequence,
-    ),
-    { seed, numRuns: sequencesPerSeed, endOnFailure: false, interruptAfterTimeLimit: 240_000 },
-  );
-});
+  test.each(seeds)("the sequences of seed %i have the same results", async (seed) => {
+    await fc.assert(
+      fc.asyncProperty(
+        fc.array(command, { minLength: 4, maxLength: 30 }),
+        fc.array(watch, { minLength: 1, maxLength: 3 }),
+        compareSequence,
+      ),
+      { seed, numRuns: sequencesPerSeed, endOnFailure: false, interruptAfterTimeLimit: 240_000 },
+    );
+  });
+}
 
-// This fails once etcd has fixed one of the bugs, so that `avoidingRangeBugs` can be reduced.
-test("only etcd has the two range bugs that the sequences avoid", async () => {
-  const [lease] = leaseIds;
-  const found = {};
-  for (const [name, client] of Object.entries(clients)) {
-    await clear(client);
-    await client.call("leaseGrant", { ID: lease, TTL: 3_000 });
-    for (const key of ["c", "b", "a"]) await client.call("put", { key: Buffer.from(key), lease });
-    const listed = await client.call("range", { ...everything, keysOnly: true });
-    const oldest = await client.call("range", { ...everything, sortTarget: 2, limit: 1 });
-    found[name] = { lease: listed.kvs[0].lease, oldest: String(Buffer.from(oldest.kvs[0].key)) };
-  }
-  assert.deepEqual(found, { portal: { lease, oldest: "c" }, etcd: { lease: 0n, oldest: "b" } });
-});
-
-// This needs fresh servers, because the hash depends on absolute revisions.
-test(`the history hashes are equal after the writes of seed ${firstSeed}`, async () => {
-  const fresh = {
-    portal: await startPortal({}),
-    etcd: await startEtcd({ binary: binary("etcd") }),
-  };
-  try {
-    const hashes = {};
-    for (const [name, server] of Object.entries(fresh)) {
-      const client = connect(server.endpoint);
-      await writeSomething(client);
-      hashes[name] = await hashesOf(client);
-      client.close();
+/** Defines the tests that need no repetition. The caller must also call `testSequences`. */
+export function testRangeBugsAndHashes() {
+  // This fails once etcd has fixed one of the bugs, so that `avoidingRangeBugs` can be reduced.
+  test("only etcd has the two range bugs that the sequences avoid", async () => {
+    const [lease] = leaseIds;
+    const found = {};
+    for (const [name, client] of Object.entries(clients)) {
+      await clear(client);
+      await client.call("leaseGrant", { ID: lease, TTL: 3_000 });
+      for (const key of ["c", "b", "a"]) await client.call("put", { key: Buffer.from(key), lease });
+      const listed = await client.call("range", { ...everything, keysOnly: true });
+      const oldest = await client.call("range", { ...everything, sortTarget: 2, limit: 1 });
+      found[name] = { lease: listed.kvs[0].lease, oldest: String(Buffer.from(oldest.kvs[0].key)) };
     }
-    assert.deepEqual(hashes.portal, hashes.etcd);
-  } finally {
-    await Promise.all(Object.values(fresh).map((server) => server.stop()));
-  }
-});
+    assert.deepEqual(found, { portal: { lease, oldest: "c" }, etcd: { lease: 0n, oldest: "b" } });
+  });
+
+  // This needs fresh servers, because the hash depends on absolute revisions.
+  test(`the history hashes are equal after the writes of seed ${firstSeed}`, async () => {
+    const fresh = {
+      portal: await startPortal({}),
+      etcd: await startEtcd({ binary: binary("etcd") }),
+    };
+    try {
+      const hashes = {};
+      for (const [name, server] of Object.entries(fresh)) {
+        const client = connect(server.endpoint);
+        await writeSomething(client);
+        hashes[name] = await hashesOf(client);
+        client.close();
+      }
+      assert.deepEqual(hashes.portal, hashes.etcd);
+    } finally {
+      await Promise.all(Object.values(fresh).map((server) => server.stop()));
+    }
+  });
+}
 
 /**
  * Runs one sequence on both servers, starting from an empty store. Throws at the first difference.
@@ -185,15 +191,15 @@ async function history(name, request, base, end) {
   const events = [];
   try {
     stream.send({ requestUnion: { $case: "createRequest", value: withBase(request, base) } });
-    const created = await stream.next(5_000);
+    const created = await stream.next(patienceMs);
     if (created.canceled) return normalized(created, base);
     // A progress response shows that the watcher has received all events up to its revision.
-    for (let attempt = 0; attempt < 10; attempt += 1) {
+    for (let waitedMs = 0; waitedMs < patienceMs; waitedMs += eventWaitMs) {
       stream.send({ requestUnion: { $case: "progressRequest", value: {} } });
       const done = await readUntilProgress(stream, events, base, end);
       if (done !== undefined) return done;
     }
-    return { events, problem: "no response to ten progress requests" };
+    return { events, problem: "no response to the progress requests" };
   } finally {
     stream.cancel();
   }

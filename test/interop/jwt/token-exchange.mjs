@@ -5,8 +5,8 @@
 import { generateKeyPairSync, randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
-import { connect } from "../support/etcd-client.mjs";
-import { cheapPasswords, serverKinds, startServerForTest, temporaryPaths } from "./fixtures.mjs";
+import { connect } from "../../support/etcd-client.mjs";
+import { cheapPasswords, serverKinds, startServerForTest, temporaryPaths } from "../fixtures.mjs";
 
 const bytes = (text) => Buffer.from(text);
 
@@ -27,7 +27,15 @@ const keys = {
 
 const newPath = temporaryPaths("jwt");
 
-test.each(Object.keys(keys))("%s: Portal and etcd accept each other's tokens", async (method) => {
+/** CI checks one method of each family. The others differ only in the hash or the curve. */
+export const ciMethods = ["RS256", "PS256", "ES256", "EdDSA", "HS256"];
+export const releaseMethods = Object.keys(keys).filter((method) => !ciMethods.includes(method));
+
+export function testTokens(methods) {
+  test.each(methods)("%s: Portal and etcd accept each other's tokens", exchangeTokens);
+}
+
+async function exchangeTokens(method) {
   const args = [cheapPasswords, `--auth-token=${authToken(method, keys[method])}`];
   const servers = await Promise.all(serverKinds.map((kind) => startServerForTest(kind, { args })));
   const clients = servers.map(({ endpoint }) => connect(endpoint));
@@ -40,7 +48,7 @@ test.each(Object.keys(keys))("%s: Portal and etcd accept each other's tokens", a
     for (const client of clients) await put(client, token);
     await checkAlteredTokens(clients, token);
   }
-});
+}
 
 function file(name, content) {
   const path = newPath(name);

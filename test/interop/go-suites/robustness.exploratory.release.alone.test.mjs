@@ -1,0 +1,3 @@
+import { declareScenarios, exploratoryScenarios } from "./robustness.mjs";
+
+declareScenarios(exploratoryScenarios);
