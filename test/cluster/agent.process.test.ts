@@ -5,11 +5,12 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
-import { patience, patienceMs } from "../../src/base/testing/patience.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, test, vi } from "vitest";
+import { patienceMs } from "../../src/base/testing/patience.ts";
 import { Client, compare, op } from "../../src/client/index.ts";
 import { groupMembers } from "../../src/io/testing/group-members.ts";
-import { keys, prefixes } from "../../src/scheduler/shared/model/keys.ts";
+import { keys } from "../../src/scheduler/shared/model/keys.ts";
 import type { StateRecord } from "../../src/scheduler/shared/model/records.ts";
 import {
   type WorkerSpecInput,
@@ -17,44 +18,27 @@ import {
 } from "../../src/scheduler/shared/model/worker-spec.ts";
 import { removeFolder } from "../support/remove-folder.ts";
 import { portalScript, type Server, startPortal } from "../support/servers.mjs";
-import { measureStretch } from "../support/stretch.ts";
 
-const root = mkdtempSync(join(tmpdir(), "portal-agent-"));
-const leaseTtlMs = 6_000 * measureStretch();
-const running = new Set<ChildProcess>();
-let server: Server;
-let client: Client;
-let folders = 0;
+/**
+ * Workers are killed a twentieth of the TTL before the lease expires. This TTL leaves a busy machine
+ * two seconds for that, and the tests wait for it at the same time.
+ */
+const leaseTtlMs = 40_000;
+/** Each poll calls the member or reads the whole process table. */
+const patience = { timeout: patienceMs, interval: 100 };
 
-beforeAll(async () => {
-  server = await startPortal();
-  client = new Client({ endpoints: server.endpoint, timeoutMs: patienceMs });
-});
-
-afterEach(async () => {
-  // Each agent's guard process kills the remaining workers and then exits.
-  for (const agent of running) agent.kill("SIGKILL");
-  await client.delete({ prefix: prefixes.all });
-  await vi.waitFor(async () => expect(await areAlive(workers)).not.toContain(true), patience);
-});
-
-afterAll(async () => {
-  await client.close();
-  await server.stop();
-  await removeFolder(root);
-});
-
-test("workers survive when their agent is killed, and the next agent adopts them", async () => {
-  const folder = newFolder();
-  const first = startAgent(folder, 60_000);
-  await assign("demo", "0");
-  await assign("demo", "1");
-  const pids = [await pidOf("demo", "0"), await pidOf("demo", "1")];
+test.concurrent("workers survive when their agent is killed, and the next agent adopts them", async () => {
+  await using machine = await startMachine();
+  const { client } = machine;
+  const first = startAgent(machine, 60_000);
+  await assign(machine, "demo", "0");
+  await assign(machine, "demo", "1");
+  const pids = [await pidOf(machine, "demo", "0"), await pidOf(machine, "demo", "1")];
   await signalAndWait(first, "SIGKILL");
-  const second = startAgent(folder, 60_000);
+  const second = startAgent(machine, 60_000);
   await vi.waitFor(() => expect(second.text()).toContain("found demo/1 running"), patience);
   expect(await areAlive(pids)).toEqual([true, true]);
-  expect([await pidOf("demo", "0"), await pidOf("demo", "1")]).toEqual(pids);
+  expect([await pidOf(machine, "demo", "0"), await pidOf(machine, "demo", "1")]).toEqual(pids);
   await client.put(keys.order("one", "demo", "0"), JSON.stringify({ ...demo("0"), stop: true }));
   await vi.waitFor(
     async () => expect(await client.get(keys.claim("demo", "0"))).toBeUndefined(),
@@ -66,15 +50,17 @@ test("workers survive when their agent is killed, and the next agent adopts them
   expect(await client.get(keys.agent("one"))).toBeUndefined();
 });
 
-test.each([
+test.concurrent.each([
   ["is killed", "SIGKILL"],
   ["is paused", "SIGSTOP"],
 ] as const)(
   "an agent that %s leaves no worker running when its lease expires",
   async (_, signal) => {
-    const { child } = startAgent(newFolder());
-    await assign("demo", "0", ignoresSigterm);
-    const pid = await pidOf("demo", "0");
+    await using machine = await startMachine();
+    const { client } = machine;
+    const { child } = startAgent(machine);
+    await assign(machine, "demo", "0", ignoresSigterm);
+    const pid = await pidOf(machine, "demo", "0");
     const key = keys.agent("one");
     const { revision } = await client.getAll(key);
     child.kill(signal);
@@ -85,17 +71,18 @@ test.each([
   },
 );
 
-test("an agent that cannot reach its cluster stops its workers before its lease expires, and restarts them later", async () => {
-  const agent = startAgent(newFolder());
-  await assign("demo", "0", ignoresSigterm);
-  const pid = await pidOf("demo", "0");
+test.concurrent("an agent that cannot reach its cluster stops its workers before its lease expires, and restarts them later", async () => {
+  await using machine = await startMachine();
+  const { server } = machine;
+  const agent = startAgent(machine);
+  await assign(machine, "demo", "0", ignoresSigterm);
+  const pid = await pidOf(machine, "demo", "0");
   server.signal("SIGSTOP");
-  const stoppedAtMs = performance.now();
-  await vi.waitFor(async () => expect(await isAlive(pid)).toBe(false), patience);
   // The lease was last renewed before the server was paused, so it expires within this time.
-  expect(performance.now() - stoppedAtMs).toBeLessThan(leaseTtlMs);
+  await sleep(leaseTtlMs);
+  expect(await isAlive(pid)).toBe(false);
   server.signal("SIGCONT");
-  await vi.waitFor(async () => expect(await pidOf("demo", "0")).not.toBe(pid), patience);
+  await vi.waitFor(async () => expect(await pidOf(machine, "demo", "0")).not.toBe(pid), patience);
   expect(agent.text()).toContain("the cluster is unreachable");
 });
 
@@ -107,13 +94,34 @@ interface Agent {
   readonly text: () => string;
 }
 
-const workers: number[] = [];
-
-function newFolder(): string {
-  return join(root, String(folders++));
+interface Machine extends AsyncDisposable {
+  readonly server: Server;
+  readonly client: Client;
+  readonly folder: string;
+  readonly agents: ChildProcess[];
+  readonly workerPids: number[];
 }
 
-function startAgent(folder: string, ttlMs = leaseTtlMs): Agent {
+/** Starts a member for one test. Disposal also ends the test's agents and workers. */
+async function startMachine(): Promise<Machine> {
+  const server = await startPortal();
+  return {
+    server,
+    client: new Client({ endpoints: server.endpoint, timeoutMs: patienceMs }),
+    folder: mkdtempSync(join(tmpdir(), "portal-agent-")),
+    agents: [],
+    workerPids: [],
+    async [Symbol.asyncDispose]() {
+      for (const agent of this.agents) agent.kill("SIGKILL");
+      for (const pid of this.workerPids) if (await isAlive(pid)) process.kill(-pid, "SIGKILL");
+      await this.client.close();
+      await server.stop();
+      await removeFolder(this.folder);
+    },
+  };
+}
+
+function startAgent({ server, folder, agents }: Machine, ttlMs = leaseTtlMs): Agent {
   // The tests write the orders directly. A planner would delete them, so it is disabled.
   const flags = [
     "--no-plan",
@@ -131,8 +139,7 @@ function startAgent(folder: string, ttlMs = leaseTtlMs): Agent {
     "--lease-ttl",
     `${ttlMs}ms`,
   ]);
-  running.add(child);
-  child.on("close", () => running.delete(child));
+  agents.push(child);
   let text = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream.on("data", (chunk) => {
@@ -154,7 +161,12 @@ function demo(slot: string, shell = "sleep 1000") {
 }
 
 /** Assigns a slot to the agent by writing a claim and an order, as the planner does. */
-async function assign(worker: string, slot: string, shell?: string): Promise<void> {
+async function assign(
+  { client }: Machine,
+  worker: string,
+  slot: string,
+  shell?: string,
+): Promise<void> {
   const claim = keys.claim(worker, slot);
   const result = await client
     .txn()
@@ -167,12 +179,16 @@ async function assign(worker: string, slot: string, shell?: string): Promise<voi
   expect(result.succeeded).toBe(true);
 }
 
-async function pidOf(worker: string, slot: string): Promise<number> {
+async function pidOf(
+  { client, workerPids }: Machine,
+  worker: string,
+  slot: string,
+): Promise<number> {
   return vi.waitFor(async () => {
     const text = (await client.get(keys.state("one", worker, slot)))?.text;
     const { pid, phase } = JSON.parse(text ?? "{}") as StateRecord;
     expect(phase).toBe("running");
-    workers.push(pid as number);
+    workerPids.push(pid as number);
     return pid as number;
   }, patience);
 }

@@ -6,14 +6,12 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { patienceMs } from "../../src/base/testing/patience.ts";
 import { Client } from "../../src/client/client.ts";
 import { CompactionWorker } from "../../src/store/storage/lsm/compaction/compaction-worker.ts";
 import type { MergeJob } from "../../src/store/storage/lsm/compaction/merge-runs.ts";
 import { defaultTuning } from "../../src/store/storage/lsm/tuning.ts";
 import { type ServerOptions, startPortal } from "../support/servers.mjs";
-
-/** The unbundled main module would start the thread pool before it can set its size. */
-const launcher = join(import.meta.dirname, "../../bin/portal.cjs");
 
 function setUp() {
   const folder = fs.mkdtempSync(join(tmpdir(), "portal-blocked-"));
@@ -26,7 +24,7 @@ function setUp() {
     fs.writeFileSync(script, `${head} ${code}; require("node:module").syncBuiltinESMExports();`);
     const env = { NODE_OPTIONS: `--require ${script}` };
     const server = await startPortal({ dataDir, env, args: ["--log-level=info"], ...options });
-    const client = new Client({ endpoints: server.endpoint });
+    const client = new Client({ endpoints: server.endpoint, timeoutMs: patienceMs });
     onTestFinished(async () => {
       await client.close();
       await server.stop();
@@ -76,10 +74,7 @@ describe.skipIf(process.platform === "win32")("a blocked thread", () => {
         isHung = true;
         console.error("now hung");
       })`;
-    const { server, client } = await start(code, {
-      command: [process.execPath, launcher, "server"],
-      args: [`--log-outputs=${log}`],
-    });
+    const { server, client } = await start(code, { args: [`--log-outputs=${log}`] });
     await client.put("key", "a value that the shutdown has to flush");
     block();
     server.signal("SIGWINCH");

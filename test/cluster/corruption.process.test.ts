@@ -6,7 +6,8 @@ import { afterEach, expect, test } from "vitest";
 import { WriteBatch } from "../../src/store/storage/backend.ts";
 import { LsmDatabaseFiles } from "../../src/store/storage/lsm/lsm-database-files.ts";
 import { type Cluster, type Member, startCluster } from "../support/cluster.mjs";
-import { electionFlags } from "../support/stretch.ts";
+import { isLong } from "../support/length.ts";
+import { steadyLeaderFlags } from "../support/stretch.ts";
 import { until } from "../support/until.mjs";
 
 const portals = ["portal", "portal", "portal"] as const;
@@ -28,7 +29,7 @@ async function start(args: readonly string[]): Promise<{ cluster: Cluster; victi
   cluster = await startCluster({
     kinds: portals,
     hasProxies: false,
-    args: [...args, ...electionFlags()],
+    args: [...args, ...steadyLeaderFlags],
   });
   const [victim] = cluster.members;
   for (let i = 0; i < keys; i++) await put(cluster.members[1] as Member, `key-${i}`, `value-${i}`);
@@ -65,14 +66,17 @@ async function waitForAlarms(member: Member): Promise<Alarms["alarms"]> {
   });
 }
 
-test("the periodic hash check finds the corrupt member, and the cluster rejects further writes", async () => {
-  const { cluster, victim } = await start([noRepair, "--corrupt-check-time=300ms"]);
-  // Do not wait for the member: if the check finds it first, it never becomes healthy.
-  await damage(victim, { wait: false });
-  const other = cluster.members[1] as Member;
-  expect(await waitForAlarms(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);
-  await expect(put(other, "more", "no")).rejects.toThrow("corrupt cluster");
-});
+test.runIf(isLong)(
+  "the periodic hash check finds the corrupt member, and the cluster rejects further writes",
+  async () => {
+    const { cluster, victim } = await start([noRepair, "--corrupt-check-time=300ms"]);
+    // Do not wait for the member: if the check finds it first, it never becomes healthy.
+    await damage(victim, { wait: false });
+    const other = cluster.members[1] as Member;
+    expect(await waitForAlarms(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);
+    await expect(put(other, "more", "no")).rejects.toThrow("corrupt cluster");
+  },
+);
 
 test("the compaction hash check finds the corrupt member without being enabled explicitly", async () => {
   const { cluster, victim } = await start([noRepair, "--compact-hash-check-time=300ms"]);
@@ -80,6 +84,7 @@ test("the compaction hash check finds the corrupt member without being enabled e
   const other = cluster.members[1] as Member;
   await other.client.call("compact", { revision: 9, physical: true });
   expect(await waitForAlarms(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);
+  await expect(put(other, "more", "no")).rejects.toThrow("corrupt cluster");
 });
 
 test("a corrupt member with InitialCorruptCheck does not start", async () => {
@@ -91,7 +96,9 @@ test("a corrupt member with InitialCorruptCheck does not start", async () => {
   );
 });
 
-test.each(["--corrupt-check-time=300ms", "--feature-gates=InitialCorruptCheck=true"])(
+const checks = ["--corrupt-check-time=300ms", "--feature-gates=InitialCorruptCheck=true"];
+
+test.each(isLong ? checks : checks.slice(0, 1))(
   "by default, a corrupt member that %s finds is repaired, and writes continue",
   async (flag) => {
     const { cluster, victim } = await start([flag]);
@@ -107,7 +114,7 @@ test.each(["--corrupt-check-time=300ms", "--feature-gates=InitialCorruptCheck=tr
   },
 );
 
-test("identical members raise no alarm during writes and compactions", async () => {
+test.runIf(isLong)("identical members raise no alarm during writes and compactions", async () => {
   const args = ["--corrupt-check-time=100ms", "--compact-hash-check-time=100ms"];
   const { cluster } = await start(args);
   const [a, b] = cluster.members as [Member, Member];

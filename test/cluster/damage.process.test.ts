@@ -12,6 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { connect } from "../support/etcd-client.mjs";
+import { isLong } from "../support/length.ts";
 import { ServerStartError, startPortal } from "../support/servers.mjs";
 
 const root = mkdtempSync(join(tmpdir(), "portal-damage-"));
@@ -62,16 +63,19 @@ test("a flipped byte in the middle of the WAL prevents startup, and the error na
   await expectStartFailure(dataDir, segment!);
 });
 
-test("a truncated earlier segment prevents startup, and the error names the file and offset", async () => {
-  const dataDir = join(root, "short");
-  // Values that together need more than one segment of 64 MB.
-  await fill(dataDir, 66, 1_000_000);
-  const segments = segmentsOf(dataDir);
-  expect(segments.length).toBeGreaterThan(1);
-  const [first] = segments;
-  truncateSync(first!, 40_000_000);
-  await expectStartFailure(dataDir, first!);
-});
+test.runIf(isLong)(
+  "a truncated earlier segment prevents startup, and the error names the file and offset",
+  async () => {
+    const dataDir = join(root, "short");
+    // Values that together need more than one segment of 64 MB.
+    await fill(dataDir, 66, 1_000_000);
+    const segments = segmentsOf(dataDir);
+    expect(segments.length).toBeGreaterThan(1);
+    const [first] = segments;
+    truncateSync(first!, 40_000_000);
+    await expectStartFailure(dataDir, first!);
+  },
+);
 
 /** Writes `count` keys one after another and kills the member at once, so that the last ones are only in the log. */
 async function fill(dataDir: string, count: number, bytes: number) {

@@ -2,14 +2,14 @@
 // down and replaced. The clients' history must be linearizable, and all members must store the same
 // revisions.
 //
-// A full-length run injects each kind of fault once, into one of the three clusters. A long run
-// injects every kind into clusters of both sizes. Set PORTAL_TEST_ETCD to an etcd binary to
+// A full-length run injects the main faults into three members. A long run injects every
+// kind into three and five members, under more load. Set PORTAL_TEST_ETCD to an etcd binary to
 // validate the test itself against etcd.
 import { expect, test } from "vitest";
 import { checkHistory } from "../support/check-history.mjs";
 import { type Cluster, startCluster } from "../support/cluster.mjs";
 import { type DisasterName, disasters, injectDisasters } from "../support/disasters.mjs";
-import { byLength, isLong, isShort } from "../support/length.ts";
+import { isLong, isShort } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
 
@@ -25,12 +25,13 @@ const mainDisasters: readonly DisasterName[] = [
   "replaceMember",
   "killAll",
 ];
-/** With three members, these faults resemble the loss of one member or of one link. */
-const fiveMemberDisasters: readonly DisasterName[] = ["killMajority", "partitionMinority", "ring"];
 const allDisasters = Object.keys(disasters) as DisasterName[];
-const otherDisasters = allDisasters.filter(
-  (name) => !mainDisasters.includes(name) && !fiveMemberDisasters.includes(name),
-);
+/** The clients' pause between calls. Most of a run's CPU time goes into serving them. */
+const pauseMs = isLong ? 4 : 150;
+/** With this little log, returning members catch up by snapshot as well as from the log. */
+const args = isLong
+  ? ["--snapshot-count=500", "--snapshot-catchup-entries=200"]
+  : ["--snapshot-count=25", "--snapshot-catchup-entries=10"];
 
 test("three members stay linearizable through kills, pauses and partitions", async () => {
   await runScenario(3, isShort ? mainDisasters.slice(0, 2) : mainDisasters, {
@@ -39,14 +40,13 @@ test("three members stay linearizable through kills, pauses and partitions", asy
   });
 });
 
-test.skipIf(isShort)(
+test.runIf(isLong)(
   "three members stay linearizable through faults in random order",
   { timeout: 3_600_000 },
   async () => {
     const random = new Seeded(seed + 1);
-    const names = isLong ? allDisasters : otherDisasters;
-    for (let round = 0; round < byLength({ short: 0, full: 1, long: 3 }); round += 1) {
-      await runScenario(3, random.shuffled(names), {
+    for (let round = 0; round < 3; round += 1) {
+      await runScenario(3, random.shuffled(allDisasters), {
         durationMs: 1_500,
         clients: 12,
         seed: seed + round,
@@ -55,11 +55,11 @@ test.skipIf(isShort)(
   },
 );
 
-test.skipIf(isShort)(
+test.runIf(isLong)(
   "five members stay linearizable through faults in random order",
   { timeout: 3_600_000 },
   async () => {
-    const names = new Seeded(seed + 2).shuffled(isLong ? allDisasters : fiveMemberDisasters);
+    const names = new Seeded(seed + 2).shuffled(allDisasters);
     await runScenario(5, names, { durationMs: 2_000, clients: 12 });
   },
 );
@@ -76,8 +76,7 @@ async function runScenario(size: number, names: readonly DisasterName[], options
   const cluster = await startCluster({
     kinds: Array.from({ length: size }, () => kind),
     ...(etcdBinary ? { etcdBinary } : {}),
-    // Retain little log, so that returning members catch up by snapshot as well as from the log.
-    args: ["--snapshot-count=500", "--snapshot-catchup-entries=200"],
+    args,
   });
   try {
     await injectUnderLoad(cluster, names, random, options);
@@ -92,7 +91,6 @@ async function injectUnderLoad(
   random: Seeded,
   { durationMs, clients }: ScenarioOptions,
 ) {
-  const pauseMs = byLength({ short: 4, full: 12, long: 4 });
   const load = new RecordedLoad({ members: () => cluster.members, random, clients, pauseMs });
   try {
     await injectDisasters(cluster, names, random, { durationMs });

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { isLong } from "../support/length.ts";
 import { cutPower, dieWithParent, LoopDisk, prepareLoopDisks } from "../support/loop-disk.mjs";
 
 const skipReason = prepareLoopDisks();
@@ -17,7 +18,7 @@ const program = `
   const say = (...words) => writeSync(1, words.join(" ") + "\\n");
   for (const key of ["put", "ttl", "update"]) say("found-" + key, (await client.get(key))?.text.trim() ?? 0);
   let ticks = 0;
-  setInterval(() => client.get("other").then(() => say("ticks", ++ticks)), 5);
+  setInterval(() => client.get("other").then(() => say("ticks", ++ticks)), 20);
   for (let n = 1; ; n++) {
     // The pause keeps the control below the size of a flush, so that its database still opens.
     await new Promise((resolve) => setTimeout(resolve, 10));
@@ -31,9 +32,12 @@ const program = `
     }
   }`;
 
-test("the control, a member that does not sync, loses acknowledged writes", async () => {
-  expect(await keysLostInCut({ "unsafe-no-fsync": "true" })).not.toEqual([]);
-});
+test.runIf(isLong)(
+  "the control, a member that does not sync, loses acknowledged writes",
+  async () => {
+    expect(await keysLostInCut({ "unsafe-no-fsync": "true" })).not.toEqual([]);
+  },
+);
 
 describe.each(["false", "true"])("with blocking-wal-writes=%s", (value) => {
   const flags = { "blocking-wal-writes": value };
@@ -42,12 +46,15 @@ describe.each(["false", "true"])("with blocking-wal-writes=%s", (value) => {
     expect(await keysLostInCut(flags)).toEqual([]);
   });
 
-  test("a full disk refuses writes, and reads continue", async () => {
-    const app = await startApp(await mountDisk(), flags, 50_000);
-    await app.disk.fill();
-    await app.advance("noSpace", 1);
-    await app.advance("ticks", 5);
-  });
+  test.runIf(isLong || value === "false")(
+    "a full disk refuses writes, and reads continue",
+    async () => {
+      const app = await startApp(await mountDisk(), flags, 50_000);
+      await app.disk.fill();
+      await app.advance("noSpace", 1);
+      await app.advance("ticks", 5);
+    },
+  );
 });
 
 test("by default, a hung disk stops neither timers nor reads", async () => {

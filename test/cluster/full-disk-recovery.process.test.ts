@@ -6,14 +6,16 @@ import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { patienceMs } from "../../src/base/testing/patience.ts";
 import { connect } from "../support/etcd-client.mjs";
 import { freePorts } from "../support/free-ports.mjs";
-import { mainScript, type Server, spawnServer } from "../support/servers.mjs";
+import { isLong } from "../support/length.ts";
+import { bundleScript, type Server, spawnServer } from "../support/servers.mjs";
 
 const noSpace = { details: "etcdserver: mvcc: database space exceeded" };
-const patience = { timeout: 60_000 };
+const patience = { timeout: patienceMs, interval: 100 };
 
-test.for(["kill", "terminate"] as const)(
+test.for<"kill" | "terminate">(isLong ? ["kill", "terminate"] : ["kill"])(
   "after %s, a member starts on a full disk, serves logins and reads, and resumes",
   async (stop, { skip }) => {
     const { root, start, call, client } = await setUp("16m", skip);
@@ -62,7 +64,7 @@ test.for(["kill", "terminate"] as const)(
   },
 );
 
-test.for(["the same disk", "another disk"])(
+test.for(isLong ? ["the same disk", "another disk"] : ["the same disk"])(
   "with its WAL on %s, a member frees the disk that it has filled",
   async (place, { skip }) => {
     const { root, start, call } = await setUp("64m", skip);
@@ -97,19 +99,22 @@ test.for(["the same disk", "another disk"])(
   },
 );
 
-test("many long keys do not make a mostly free disk count as full", async ({ skip }) => {
-  const { start, call } = await setUp("20m", skip);
-  await start();
-  // The keys total 16 MB, but the database shares their prefix and takes about 3 MB.
-  for (let count = 0; count < 80_000; count += 100) {
-    const success = Array.from({ length: 100 }, (_, at) => {
-      const value = { key: Buffer.from(String(count + at).padStart(200, "0")) };
-      return { request: { $case: "requestPut", value } };
-    });
-    // A burst may be refused until it has been flushed.
-    await expect.poll(() => call("txn", { success }), { timeout: 20_000 }).toBeDefined();
-  }
-});
+test.runIf(isLong)(
+  "many long keys do not make a mostly free disk count as full",
+  async ({ skip }) => {
+    const { start, call } = await setUp("20m", skip);
+    await start();
+    // The keys total 16 MB, but the database shares their prefix and takes about 3 MB.
+    for (let count = 0; count < 80_000; count += 100) {
+      const success = Array.from({ length: 100 }, (_, at) => {
+        const value = { key: Buffer.from(String(count + at).padStart(200, "0")) };
+        return { request: { $case: "requestPut", value } };
+      });
+      // A burst may be refused until it has been flushed.
+      await expect.poll(() => call("txn", { success }), patience).toBeDefined();
+    }
+  },
+);
 
 async function setUp(size: string, skip: () => never) {
   const root = mkdtempSync(join(tmpdir(), "portal-full-"));
@@ -128,7 +133,7 @@ async function setUp(size: string, skip: () => never) {
     const server = spawnServer({
       name: "portal",
       command: [
-        ...[process.execPath, mainScript, "server"],
+        ...[process.execPath, bundleScript, "server"],
         ...["--data-dir", join(root, "data"), "--bcrypt-cost", "4", "--listen-native-urls", ""],
         ...["--listen-client-urls", url, "--advertise-client-urls", url],
         ...["--listen-peer-urls", peerUrl, ...extra],

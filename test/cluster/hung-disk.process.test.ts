@@ -5,12 +5,13 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { Client } from "../../src/client/index.ts";
-import { startCluster } from "../support/cluster.mjs";
+import { type MemberStatus, startCluster } from "../support/cluster.mjs";
 import { dieWithParent, LoopDisk, prepareLoopDisks } from "../support/loop-disk.mjs";
 import { portalScript, startPortal } from "../support/servers.mjs";
 
 const disk = (prepareLoopDisks() ? undefined : await LoopDisk.mount()) as LoopDisk;
 const command = [...dieWithParent, portalScript, "server"];
+const polling = { interval: 200 };
 afterAll(() => disk?.remove());
 
 async function get(endpoint: string, path: string): Promise<string> {
@@ -29,7 +30,7 @@ test.skipIf(!disk)("an idle single member names its hung disk everywhere", async
   const { endpoint } = server;
   await disk.freeze();
 
-  await expect.poll(() => get(endpoint, "/readyz")).toMatch(/^503 .*the disk is hung/s);
+  await expect.poll(() => get(endpoint, "/readyz"), polling).toMatch(/^503 .*the disk is hung/s);
   expect(await get(endpoint, "/health")).toMatch(/^503 .*the disk is hung/);
   expect(await get(endpoint, "/livez")).toMatch(/^200/);
   expect(await get(endpoint, "/health?serializable=true")).toMatch(/^200/);
@@ -42,7 +43,7 @@ test.skipIf(!disk)("an idle single member names its hung disk everywhere", async
   expect(server.output).toMatch(/the disk is hung.*single\/member/);
 
   await disk.thaw();
-  await expect.poll(() => get(endpoint, "/health")).toMatch(/^200/);
+  await expect.poll(() => get(endpoint, "/health"), polling).toMatch(/^200/);
   expect(clusterHealth(endpoint)).toMatchObject({
     status: 0,
     stdout: expect.stringMatching(/disks +the disk of \S+ is slow/),
@@ -62,9 +63,9 @@ test.skipIf(!disk)("a leader with a hung disk hands over, and still renews lease
 
   await lease.renew();
   const isLedByAnother = async () =>
-    ![0n, sick.id].includes((await well.tryStatus())?.leader ?? 0n);
+    ![0n, sick.id].includes((await well.client.call<MemberStatus>("status")).leader);
   await well.client.call("put", { key: Buffer.from("key") });
-  await expect.poll(isLedByAnother).toBe(true);
+  await expect.poll(isLedByAnother, polling).toBe(true);
   await lease.renew();
   expect(sick.output).toContain("handing over leadership because of the disk");
 

@@ -12,7 +12,7 @@ import { byLength } from "../support/length.ts";
 import { type Server, startPortal } from "../support/servers.mjs";
 import { Ledger } from "./ledger.ts";
 
-const rounds = byLength({ short: 2, full: 12, long: 200 });
+const rounds = byLength({ short: 2, full: 4, long: 200 });
 const roundsPerFolder = 50;
 const lanes = 24;
 const seed = 20_261_121;

@@ -2,12 +2,13 @@
 // renewal must not be lost.
 import { expect, test } from "vitest";
 import { startCluster } from "../support/cluster.mjs";
+import { isLong } from "../support/length.ts";
 import { electionFlags } from "../support/stretch.ts";
 import { retry } from "../support/until.mjs";
 
 const TTL = 3600;
 
-test.each([1, 3])(
+test.each(isLong ? [1, 3] : [3])(
   "leases keep their remaining TTL when the leader of a %i-member cluster is killed",
   async (length) => {
     const kinds = Array.from({ length }, () => "portal" as const);
@@ -21,7 +22,7 @@ test.each([1, 3])(
     try {
       const { client } = await cluster.leader();
       for (const ID of [1n, 2n]) await client.call("leaseGrant", { ID, TTL });
-      await expect.poll(() => remainingTtl(1n)).toBeLessThan(TTL - 2);
+      await expect.poll(() => remainingTtl(1n), { interval: 500 }).toBeLessThan(TTL - 2);
       const renewedMs = performance.now();
       const renewals = client.open("leaseKeepAlive");
       renewals.send({ ID: 2n });

@@ -56,7 +56,7 @@ export class Ledger {
       lane.inDoubt = effect;
       let response: PutResponse;
       try {
-        response = await client.call<PutResponse>(name, request, { timeoutMs: 5_000 });
+        response = await client.call<PutResponse>(name, request);
       } catch {
         return;
       }

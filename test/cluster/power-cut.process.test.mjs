@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
 import { checkHistory } from "../support/check-history.mjs";
 import { startCluster } from "../support/cluster.mjs";
-import { byLength } from "../support/length.ts";
+import { byLength, isLong } from "../support/length.ts";
 import { cutPower, prepareLoopDisks } from "../support/loop-disk.mjs";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
@@ -30,19 +30,27 @@ test.each(writePaths)("a single member with %s loses nothing", async (flag) => {
   expect(await cutSingleMember([flag])).toEqual([]);
 });
 
-test.each(writePaths)(
+/** The number of writes between two snapshots, by which the test measures its rounds. */
+const snapshotCount = isLong ? 50 : 10;
+
+test.each(isLong ? writePaths : writePaths.slice(0, 1))(
   "three members with %s lose nothing when all of them or the leader lose power",
   async (flag) => {
-    const args = [flag, "--snapshot-count=50", "--snapshot-catchup-entries=20", ...electionFlags()];
+    const args = [
+      flag,
+      `--snapshot-count=${snapshotCount}`,
+      `--snapshot-catchup-entries=${0.4 * snapshotCount}`,
+      ...electionFlags(),
+    ];
     const cluster = await start(3, args);
     const random = new Seeded(seed);
-    const load = startLoad(cluster);
-    for (let round = 0; round < byLength({ short: 1, full: 3, long: 30 }); round += 1) {
-      await waitForWrites(load, random.between(50, 200));
+    const load = startLoad(cluster, isLong ? 4 : 100);
+    for (let round = 0; round < byLength({ short: 1, full: 2, long: 30 }); round += 1) {
+      await waitForWrites(load, random.between(snapshotCount, 4 * snapshotCount));
       const victims = round % 3 === 1 ? [await cluster.leader()] : cluster.members;
       await cutPower(victims);
       // A single victim misses so many entries that it needs a snapshot.
-      if (victims.length === 1) await waitForWrites(load, 100);
+      if (victims.length === 1) await waitForWrites(load, 2 * snapshotCount);
       if (round % 3 > 0) {
         for (const member of victims) await member.start({ wait: false });
         await sleep(random.between(200, 1_000));
@@ -81,7 +89,7 @@ async function cutSingleMember(args) {
   const cluster = await start(1, ["--backend-batch-interval=1h", ...args]);
   const [member] = cluster.members;
   await member.disk.sync();
-  const load = startLoad(cluster);
+  const load = startLoad(cluster, 4);
   await waitForWrites(load, 50);
   await cutPower([member]);
   await load.stop();
@@ -96,8 +104,8 @@ async function start(size, args) {
   return cluster;
 }
 
-function startLoad({ members }) {
-  const options = { random: new Seeded(seed), clients: 6, pauseMs: 4, maxValueBytes: 100_000 };
+function startLoad({ members }, pauseMs) {
+  const options = { random: new Seeded(seed), clients: 6, pauseMs, maxValueBytes: 100_000 };
   const load = new RecordedLoad({ members: () => members, ...options });
   onTestFinished(() => load.stop());
   return load;

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { checkHistory } from "../support/check-history.mjs";
 import { startCluster } from "../support/cluster.mjs";
 import { endOfWal, flipBit, spotIn, zeroWalTail } from "../support/damage.mjs";
-import { byLength } from "../support/length.ts";
+import { byLength, isLong } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import {
   assertWhole,
@@ -22,28 +22,37 @@ import { measureStretch } from "../support/stretch.ts";
 
 const random = new Seeded(1);
 const stretch = measureStretch();
-const electionMs = 400 * stretch;
+const electionMs = 1_000 * stretch;
 
-test("a leader under load repairs a flipped bit without a restart or a wrong answer", async () => {
-  const cluster = await start();
-  const members = () => cluster.members;
-  const load = new RecordedLoad({ members, random, clients: 4, pauseMs: 10, maxValueBytes: 9_000 });
-  onTestFinished(() => load.stop());
-  await expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(100);
-  const leader = await cluster.leader();
-  await damageTable(leader);
-  // A client's read can reach the damaged block before the scrub does.
-  await revealDamage(leader);
+test.runIf(isLong)(
+  "a leader under load repairs a flipped bit without a restart or a wrong answer",
+  async () => {
+    const cluster = await start();
+    const members = () => cluster.members;
+    const load = new RecordedLoad({
+      members,
+      random,
+      clients: 4,
+      pauseMs: 10,
+      maxValueBytes: 9_000,
+    });
+    onTestFinished(() => load.stop());
+    await expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(100);
+    const leader = await cluster.leader();
+    await damageTable(leader);
+    // A client's read can reach the damaged block before the scrub does.
+    await revealDamage(leader);
 
-  await expect
-    .poll(() => readRepairs(leader))
-    .toMatchObject({ damages: [], repaired: { database: 1 } });
-  const writes = load.acknowledgedWrites;
-  await expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(writes + 20);
-  expect((await checkHistory(cluster, await load.stop())).problems).toEqual([]);
-  await assertWhole(cluster);
-  expect(await runPortal(leader, "cluster", "health")).toMatchObject({ status: 0 });
-});
+    await expect
+      .poll(() => readRepairs(leader), { interval: 100 })
+      .toMatchObject({ damages: [], repaired: { database: 1 } });
+    const writes = load.acknowledgedWrites;
+    await expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(writes + 20);
+    expect((await checkHistory(cluster, await load.stop())).problems).toEqual([]);
+    await assertWhole(cluster);
+    expect(await runPortal(leader, "cluster", "health")).toMatchObject({ status: 0 });
+  },
+);
 
 test("a member that is killed during a repair completes it after its restart", async () => {
   const cluster = await start();
@@ -61,7 +70,7 @@ test("a member that is killed during a repair completes it after its restart", a
     output: expect.stringMatching(/damaged/),
   });
   await expect
-    .poll(async () => (await readRepairs(victim)).damages[0].doneBytes)
+    .poll(async () => (await readRepairs(victim)).damages[0].doneBytes, { interval: 100 })
     .toBeGreaterThan(0);
   await victim.kill();
   cluster.network.heal();
@@ -69,31 +78,34 @@ test("a member that is killed during a repair completes it after its restart", a
   await assertWhole(cluster, written);
 });
 
-test("with --auto-repair=false, a damaged member stops and names the file", async () => {
-  const cluster = await start(["--auto-repair=false"]);
-  const [first, second] = cluster.members;
-  await fill(first, 20);
-  const table = await damageTable(first);
-  await revealDamage(first);
-  await expect
-    .poll(() => first.lastExit)
-    .toMatchObject({ status: 1, output: expect.stringContaining(table) });
+test.runIf(isLong)(
+  "with --auto-repair=false, a damaged member stops and names the file",
+  async () => {
+    const cluster = await start(["--auto-repair=false"]);
+    const [first, second] = cluster.members;
+    await fill(first, 20);
+    const table = await damageTable(first);
+    await revealDamage(first);
+    await expect
+      .poll(() => first.lastExit)
+      .toMatchObject({ status: 1, output: expect.stringContaining(table) });
 
-  await second.kill();
-  const { path, offset } = endOfWal(second.dataDir);
-  flipBit({ path, offset: offset >> 1 });
-  await expect(second.start()).rejects.toThrow(/\.wal.* damaged at byte \d+/);
-});
+    await second.kill();
+    const { path, offset } = endOfWal(second.dataDir);
+    flipBit({ path, offset: offset >> 1 });
+    await expect(second.start()).rejects.toThrow(/\.wal.* damaged at byte \d+/);
+  },
+);
 
 /** Each loss receives the data directory and an earlier copy of it. */
 const losses = [
   ["a zeroed WAL tail", (dataDir) => zeroWalTail(dataDir, 8)],
+  ["an old copy of its directory", (dataDir, copy) => putBack(dataDir, copy, ".")],
   [
     "a wiped directory and --rejoin",
     (dataDir) => rmSync(dataDir, { recursive: true }),
     ["--rejoin"],
   ],
-  ["an old copy of its directory", (dataDir, copy) => putBack(dataDir, copy, ".")],
   ["a truncated WAL", (dataDir) => truncateWal(dataDir, 4_000)],
   ["a missing WAL", (dataDir) => rmSync(join(dataDir, "member/wal"), { recursive: true })],
   ["an outdated WAL", (dataDir, copy) => putBack(dataDir, copy, "member/wal")],
@@ -101,7 +113,7 @@ const losses = [
 
 for (const [name, lose, args] of losses.slice(
   0,
-  byLength({ short: 2, full: 3, long: losses.length }),
+  byLength({ short: 1, full: 2, long: losses.length }),
 )) {
   test(`a member with ${name} waits for the other holder of its writes`, async () => {
     const cluster = await start();

@@ -9,7 +9,8 @@ test("calls that require a leader are accepted just after it dies, and rejected 
   const cluster = await startCluster({
     kinds: ["portal", "portal"],
     hasProxies: false,
-    args: electionFlags(measureStretch()),
+    // The first calls must arrive within the grace period, which is measured in election timeouts.
+    args: electionFlags(3 * measureStretch()),
   });
   onTestFinished(() => cluster.stop());
   const [leader, follower] = [await cluster.leader(), await cluster.follower()];

@@ -11,8 +11,9 @@ import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { Client } from "../../src/client/client.ts";
 import { freePorts } from "../support/free-ports.mjs";
+import { bundleScript } from "../support/servers.mjs";
 
-const main = join(import.meta.dirname, "../../dist/src/main.js");
+const polling = { interval: 100 };
 const maxDescriptors = 256;
 
 describe.skipIf(process.platform !== "linux")("with a low file descriptor limit", () => {
@@ -44,7 +45,7 @@ describe.skipIf(process.platform !== "linux")("with a low file descriptor limit"
         waitUntilServing(`${proxy}/health`),
       ),
       run(`agent ${to} --name=speechless --data-dir=agent --no-plan`).survives(
-        expect.poll(agents).toContain("speechless"),
+        expect.poll(agents, polling).toContain("speechless"),
       ),
     ]);
 
@@ -64,7 +65,7 @@ describe.skipIf(process.platform !== "linux")("with a low file descriptor limit"
 
 function start(args: readonly string[], redirection: string, cwd: string) {
   const script = `ulimit -n ${maxDescriptors}; exec "$@" ${redirection}`;
-  const child = spawn("sh", ["-c", script, "sh", process.execPath, main, ...args], { cwd });
+  const child = spawn("sh", ["-c", script, "sh", process.execPath, bundleScript, ...args], { cwd });
   child.stdout.destroy();
   child.stderr.destroy();
   const ended = once(child, "exit").then(([status]) => `${args[0]} exited with ${status}`);
@@ -81,7 +82,7 @@ function start(args: readonly string[], redirection: string, cwd: string) {
 }
 
 async function waitUntilServing(page: string): Promise<void> {
-  await expect.poll(async () => (await fetch(`http://${page}`)).status).toBe(200);
+  await expect.poll(async () => (await fetch(`http://${page}`)).status, polling).toBe(200);
 }
 
 /** Opens too many connections and resolves when the server closes one. The others stay open. */

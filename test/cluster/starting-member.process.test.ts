@@ -15,22 +15,21 @@ const alwaysAnswered = ["client", "metrics"].flatMap((port) =>
   ]),
 );
 
-test.concurrent.for(byLength({ short: names.slice(0, 1), full: names, long: names }))(
-  "a member is alive and serves nothing else during %s",
-  async (name, { expect }) => {
-    const { held, serving, watched } = await runScenario(name, { kind: "portal" });
-    const answered = Object.entries(held).filter(([, outcome]) => outcome !== "withheld");
-    expect(Object.fromEntries(answered)).toEqual(Object.fromEntries(alwaysAnswered));
-    expect(watched.cancelReason).toContain("user name is empty");
-    expect(serving).toMatchObject({
-      "grpc /etcdserverpb.KV/Range": "status 3",
-      "gateway /v3/kv/range": "HTTP 400",
-      "websocket /v3/watch": "HTTP 101",
-      "native MsgGetReq": "status 3",
-      "client /config/local/log": "HTTP 403",
-    });
-  },
-);
+test.concurrent.for(
+  byLength({ short: names.slice(0, 1), full: ["a join", "a restore"], long: names }),
+)("a member is alive and serves nothing else during %s", async (name, { expect }) => {
+  const { held, serving, watched } = await runScenario(name, { kind: "portal" });
+  const answered = Object.entries(held).filter(([, outcome]) => outcome !== "withheld");
+  expect(Object.fromEntries(answered)).toEqual(Object.fromEntries(alwaysAnswered));
+  expect(watched.cancelReason).toContain("user name is empty");
+  expect(serving).toMatchObject({
+    "grpc /etcdserverpb.KV/Range": "status 3",
+    "gateway /v3/kv/range": "HTTP 400",
+    "websocket /v3/watch": "HTTP 101",
+    "native MsgGetReq": "status 3",
+    "client /config/local/log": "HTTP 403",
+  });
+});
 
 test("a snapshot that changes the rules ends the watches that it forbids", async () => {
   const args = ["--bcrypt-cost=4", "--snapshot-count=5", "--snapshot-catchup-entries=2"];

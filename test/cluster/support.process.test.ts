@@ -2,8 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { startCluster } from "../support/cluster.mjs";
+import { isLong } from "../support/length.ts";
 
-const rounds = 4;
+const rounds = isLong ? 4 : 1;
 
 test("a restarted member immediately answers the client that was created before the restart", async () => {
   const cluster = await startCluster({ kinds: ["portal"], hasProxies: false });

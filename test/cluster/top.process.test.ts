@@ -9,10 +9,15 @@ import { FaultyLink } from "../../src/client/testing/faulty-link.ts";
 import { LoadCollector } from "../../src/operations/load/load-collector.ts";
 import type { LoadReport } from "../../src/operations/load/load-report.ts";
 import { type Cluster, type Member, startCluster } from "../support/cluster.mjs";
+import { steadyLeaderFlags } from "../support/stretch.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster({ kinds: ["portal", "portal", "portal"], hasProxies: false });
+  cluster = await startCluster({
+    kinds: ["portal", "portal", "portal"],
+    hasProxies: false,
+    args: steadyLeaderFlags,
+  });
 });
 afterAll(() => cluster.stop());
 

@@ -1,6 +1,6 @@
 // Checks the README's two promises about a cluster on three real processes, whose clients must see a
 // linearizable history throughout. test/cluster has the variations.
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { checkHistory } from "../support/check-history.mjs";
 import { startCluster } from "../support/cluster.mjs";
 import { flipBit, spotIn } from "../support/damage.mjs";
@@ -14,15 +14,17 @@ const electionMs = 50_000;
 const random = new Seeded(1);
 
 let cluster;
-beforeEach(async () => {
+let load;
+beforeAll(async () => {
   cluster = await startCluster({
     kinds: ["portal", "portal", "portal"],
     hasProxies: false,
     // Without flushes, no compaction removes the damage.
     args: [...electionFlags(measureStretch()), "--backend-batch-interval=1h"],
   });
+  load = new RecordedLoad({ members: () => cluster.running, random, clients: 0 });
 });
-afterEach(() => cluster?.stop());
+afterAll(() => cluster?.stop());
 
 test("a member repairs a damaged file from its peers, without an operator", async () => {
   const member = await cluster.follower();
@@ -31,7 +33,7 @@ test("a member repairs a damaged file from its peers, without an operator", asyn
     flipBit(spotIn.table(member.dataDir, random));
     await revealDamage(member);
     await expect
-      .poll(() => readRepairs(member))
+      .poll(() => readRepairs(member), { interval: 100 })
       .toMatchObject({ damages: [], repaired: { database: 1 } });
   });
 });
@@ -53,12 +55,7 @@ test("after a kill of the leader, writes resume without an election timeout, and
 
 /** Causes a fault between acknowledged writes, and checks what the clients saw. */
 async function underLoad(causeFault) {
-  const load = new RecordedLoad({
-    members: () => cluster.running,
-    random,
-    clients: 4,
-    pauseMs: 10,
-  });
+  load.start({ clients: 4, pauseMs: 40 });
   const moreWrites = () => {
     const goal = load.acknowledgedWrites + 20;
     return expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(goal);

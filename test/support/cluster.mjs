@@ -4,6 +4,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "./etcd-client.mjs";
 import { freePorts } from "./free-ports.mjs";
 import { dieWithParent, LoopDisk } from "./loop-disk.mjs";
@@ -13,6 +14,8 @@ import { retry, until } from "./until.mjs";
 
 /** Only catches hangs. On a busy machine a member can take a hundred times longer to start. */
 const readyTimeoutMs = 120_000;
+/** Without this pause, a member spends more CPU time on answering polls than on starting. */
+const readyPauseMs = 150;
 
 /** Starts a cluster and resolves when every member is healthy. See ClusterOptions in cluster.d.mts. */
 export async function startCluster(options) {
@@ -281,7 +284,7 @@ class Member {
   async #waitFor(isDone, timeoutMs = readyTimeoutMs) {
     const isReady = async () => {
       if (await isDone()) return true;
-      if (this.isRunning) return false;
+      if (this.isRunning) return sleep(readyPauseMs, false);
       const exit = this.lastExit ?? { status: null, signal: null, output: "" };
       throw new ServerStartError(this.name, exit, exit.output);
     };

@@ -21,6 +21,7 @@ export class RecordedLoad {
   constructor(options: LoadOptions);
   readonly calls: readonly Call[];
   readonly acknowledgedWrites: number;
+  start(options: { readonly clients: number; readonly pauseMs: number }): void;
   stop(): Promise<readonly Call[]>;
 }
 

@@ -30,8 +30,14 @@ export class RecordedLoad {
     this.#random = random;
     this.#keys = keys;
     this.#maxValueBytes = maxValueBytes;
-    for (let index = 0; index < clients; index += 1)
-      this.#lanes.push(this.#runClient(`c${index}`, pauseMs));
+    this.start({ clients, pauseMs });
+  }
+
+  /** Starts more clients. After `stop` has resolved, they continue the same history. */
+  start({ clients, pauseMs }) {
+    this.#isOver = false;
+    for (let count = 0; count < clients; count += 1)
+      this.#lanes.push(this.#runClient(`c${this.#lanes.length}`, pauseMs));
   }
 
   get acknowledgedWrites() {

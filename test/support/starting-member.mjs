@@ -204,7 +204,7 @@ class World {
     return retry(async () => {
       const response = await fetch(this.target.metricsUrl + path);
       assert.match(await response.text(), pattern);
-    }, 50_000);
+    });
   }
 
   async snapshotOf({ client }) {

@@ -25,3 +25,9 @@ export function measureStretch(): number {
 export function electionFlags(stretch = measureStretch()): string[] {
   return [`--heartbeat-interval=${100 * stretch}`, `--election-timeout=${1_000 * stretch}`];
 }
+
+/**
+ * Raft timing flags for tests in which no election timeout has to expire. They keep the leader in
+ * office even under load that begins later, and its exit still starts an election at once.
+ */
+export const steadyLeaderFlags = ["--heartbeat-interval=250", "--election-timeout=5000"] as const;
