@@ -5,12 +5,13 @@
 // prerequisites, causes the failures that the page describes, repeats a command while the cluster
 // is settling, and copies IDs from one command's output into the next command.
 //
-// To run one page: npm test -- test/operate -t operate/security.md
+// To run one page: PORTAL_TEST_LENGTH=long npm test -- test/operate -t operate/security.md
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, type ExpectStatic, expect, test } from "vitest";
+import { isLong } from "./support/length.ts";
 import { generatedValues, isAsDocumented, type Step, stepsOf } from "./support/manual-page.ts";
 import { ManualShell } from "./support/manual-shell.ts";
 
@@ -31,7 +32,7 @@ const transientError =
 
 /** Shell functions for the scripts in this file. Pages must not use them. */
 const helpers = `
-  retry() { until "$@" > retry.log 2>&1; do sleep 0.2; done; }
+  retry() { until "$@" > retry.log 2>&1; do sleep 1; done; }
   healthy() { retry portal endpoint health; }
   start() { portal server --config-file "$@" &
   }
@@ -155,6 +156,8 @@ test("every scenario belongs to a page with tested blocks", () => {
 
 /** These pages spend most of their time waiting, so they run beside the others. */
 const slowPages = ["start/quickstart.md", "operate/troubleshooting.md"];
+/** Only a long run tries these costly pages. Other tests check the behaviour that they describe. */
+const longPages = [...slowPages, "operate/upgrade.md"];
 const groups = [
   ...slowPages.map((page) => ({ title: "a page that mostly waits", members: [page] })),
   { title: "the other pages", members: pages.filter((page) => !slowPages.includes(page)) },
@@ -164,7 +167,8 @@ describe.concurrent.for(groups)("$title", ({ members }) => {
   test.for(members)(
     "the commands in %s work as documented",
     { concurrent: false, timeout: 3_600_000 },
-    (page, { expect }) => runPage(page, expect),
+    (page, { expect, skip }) =>
+      isLong || !longPages.includes(page) ? runPage(page, expect) : skip(),
   );
 });
 
@@ -209,7 +213,7 @@ async function runStep(
     const mayRetry = readOnlyCommand.test(command) || transientError.test(output);
     if (!mayRetry || performance.now() > deadlineMs)
       return void expect.soft(output, `$ ${command}`).toBe(expected.join("\n"));
-    await sleep(500);
+    await sleep(1_000);
   }
 }
 

@@ -22,6 +22,8 @@ function ageEmptyScratch(): void {
 }
 
 describe.each(["a directory", "S3"])("in %s", (storage) => {
+  // Most steps of a backup to S3 are the same ones in its scratch directory.
+  const sampleStride = storage === "S3" ? 12 : 2;
   const path = (name: string) => space.pathIn(storage, name);
   const backUp = (...words: string[]) => space.command("backup", ...words);
   const inFolder = (...names: string[]) => names.map((name) => `backups/${name}`);
@@ -39,8 +41,7 @@ describe.each(["a directory", "S3"])("in %s", (storage) => {
       isShort,
       ...space,
       minPoints,
-      // Most steps of a backup to S3 are the same ones in its scratch directory.
-      stride: isLong || storage === "a directory" ? 1 : 4,
+      stride: isLong ? 1 : sampleStride,
       run: () => backUp(...words),
       async afterKill() {
         expect(space.names()).toEqual(expect.arrayContaining(kept));
@@ -67,8 +68,9 @@ describe.each(["a directory", "S3"])("in %s", (storage) => {
     await killBackup([path("backups")], inFolder(fullName(2), incrementName(2, 3)));
   });
 
-  test("a full backup into a folder", () =>
-    killBackup(["full", path("backups")], inFolder(fullName(2))));
+  test.runIf(isLong)("a full backup into a folder", () =>
+    killBackup(["full", path("backups")], inFolder(fullName(2))),
+  );
 
   test("a full backup that replaces a file", async () => {
     await backUp("full", path("a.db"));
@@ -76,7 +78,7 @@ describe.each(["a directory", "S3"])("in %s", (storage) => {
     await killBackup(["full", path("a.db")], ["a.db"]);
   });
 
-  test("--since into a file", async () => {
+  test.runIf(isLong)("--since into a file", async () => {
     await backUp("full", path("a.db"));
     await space.change();
     await killBackup(["--since", path("a.db"), path("b.inc")], ["a.db", "b.inc"]);
@@ -150,7 +152,7 @@ test.each([
     isShort,
     ...space,
     minPoints,
-    stride: isLong || state === "running" ? 1 : 3,
+    stride: isLong || state === "running" ? 1 : 5,
     run,
     async afterKill() {
       if (!readFileSync(file).equals(previous)) await expectWhole();

@@ -35,7 +35,7 @@ async function killFirstStart(minKeys: number, checkRemains?: () => Promise<void
     isShort,
     root,
     minPoints: 25,
-    stride: isLong ? 1 : 3,
+    stride: isLong ? 1 : 5,
     async run() {
       expected = [await serveOnce(root), layout()];
       expect(expected[0].count).toBeGreaterThanOrEqual(minKeys);

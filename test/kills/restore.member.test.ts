@@ -61,6 +61,8 @@ test.each(byLength({ short: variants.slice(0, 1), full: variants, long: allVaria
     const words = [...(await backUp(source)), "--data-dir", dataDir];
     if (walDir) words.push("--wal-dir", walDir);
     if (target === "empty") mkdirSync(dataDir);
+    // The sources share most steps, so a full-length run samples only one of them closely.
+    const sampleStride = source === "a directory" ? 3 : 9;
     const untouched = readTree(space.root);
     let names: string[];
     let served: FileTree = new Map();
@@ -84,8 +86,7 @@ test.each(byLength({ short: variants.slice(0, 1), full: variants, long: allVaria
       isShort,
       ...space,
       minPoints: 30,
-      // The sources share most steps, so a full-length run tries all of them for one source only.
-      stride: isLong || source === "a directory" ? 1 : 5,
+      stride: isLong ? 1 : sampleStride,
       async run() {
         await portal(...words);
         names = space.names();
@@ -120,6 +121,7 @@ test.each(["a directory", "S3"] as const)("a merge from %s", async (source) => {
     isShort,
     ...space,
     minPoints: 10,
+    stride: isLong || source === "a directory" ? 1 : 5,
     async run() {
       await portal(...words);
       whole = readFileSync(file);

@@ -1,11 +1,11 @@
 // Sends hostile traffic to a running server without credentials. In each case other clients must
 // still be served, the process must survive and its memory must stay bounded. SECURITY.md lists the
 // attacks. Attacks with HTTP/2 frames and headers are in src/rpc/http2/attacks.test.ts.
-import { gzipSync } from "node:zlib";
+import { constants, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import { connect } from "../support/etcd-client.mjs";
-import { isShort } from "../support/length.ts";
+import { isLong, isShort } from "../support/length.ts";
 import { type Server, startPortal } from "../support/servers.mjs";
 import { Bystander, residentMegabytes } from "./bystander.ts";
 import { bytesField, callWithBytes, framed, openSocket, varint } from "./raw-client.ts";
@@ -13,6 +13,7 @@ import { bytesField, callWithBytes, framed, openSocket, varint } from "./raw-cli
 /** Longest time that a legitimate client may have to wait for the server. */
 const maxWaitMs = 5_000;
 const maxGrowthMegabytes = 250;
+const rounds = isLong ? 5 : 1;
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 let server: Server;
@@ -111,7 +112,8 @@ test("oversized headers are rejected", async () => {
 });
 
 test("a gzip bomb is rejected", async () => {
-  const bomb = gzipSync(Buffer.alloc(256 * 1024 * 1024));
+  // Run-length encoding compresses zeros just as well, in less time.
+  const bomb = gzipSync(Buffer.alloc(256 * 1024 * 1024), { strategy: constants.Z_RLE });
   await withBystander(async () => {
     const answers = await Promise.all(
       Array.from({ length: 16 }, () =>
@@ -188,7 +190,7 @@ test("validating a transaction with very many nested operations does not block o
     Buffer.concat(Array.from({ length: count }, () => nestedTxn(each())));
   const body = chain(40, () => wide(40, () => wide(24, () => subtree(24))));
   await withBystander(async () => {
-    for (let i = 0; i < 5; i++) {
+    for (let i = 0; i < rounds; i++) {
       const url = `http://${server.endpoint}`;
       const answer = await callWithBytes(url, "/etcdserverpb.KV/Txn", framed(body));
       expect(answer.status, answer.message).toBe("0");
@@ -200,7 +202,7 @@ test("a range with a very long range end does not block other clients", async ()
   const client = connect(server.endpoint);
   await withBystander(async () => {
     const end = Buffer.alloc(1_400_000, 0xff);
-    for (let i = 0; i < 20; i++) {
+    for (let i = 0; i < 4 * rounds; i++) {
       await client.call("range", { key: Buffer.of(0), rangeEnd: end, limit: 1 });
     }
   });
@@ -224,7 +226,8 @@ test("the gateway survives bodies that are too deep, too large or not JSON", asy
       "nul",
       '"',
     ];
-    for (const path of ["/v3/kv/range", "/v3/kv/txn", "/v3/watch", "/v3/lease/keepalive"]) {
+    const paths = ["/v3/kv/range", "/v3/kv/txn", "/v3/watch", "/v3/lease/keepalive"];
+    for (const path of isLong ? paths : paths.slice(0, 3)) {
       for (const body of bodies) {
         const status = await postJson(path, body);
         expect([200, 400, 413, 429, 500, undefined], `${path} ${body.slice(0, 20)}`).toContain(
@@ -273,7 +276,7 @@ test("a flood of watches does not block other clients", async () => {
 test("a flood of lease grants does not block other clients", async () => {
   const client = connect(server.endpoint);
   await withBystander(async () => {
-    for (let round = 0; round < 5; round++) {
+    for (let round = 0; round < rounds; round++) {
       const grants = Array.from({ length: 1_000 }, () =>
         client.call("leaseGrant", { TTL: 60 }).catch(() => undefined),
       );

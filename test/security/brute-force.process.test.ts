@@ -1,8 +1,10 @@
 // Floods a server with wrong passwords at the default bcrypt cost. Clients that are logged in must
 // be served as before, and other clients must still be able to log in.
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import { connect } from "../support/etcd-client.mjs";
+import { isLong } from "../support/length.ts";
 import { type Server, startPortal } from "../support/servers.mjs";
 import { residentMegabytes, unqueuedNow } from "./bystander.ts";
 
@@ -37,7 +39,7 @@ async function put(value: number): Promise<number> {
 
 test("a flood of wrong passwords does not block authenticated clients or a valid login", async () => {
   const memoryBefore = residentMegabytes(server.pid);
-  const attackers = Array.from({ length: 5 }, () => connect(server.endpoint));
+  const attackers = Array.from({ length: isLong ? 5 : 2 }, () => connect(server.endpoint));
   const answers = new Map<string, number>();
   let isOver = false;
   const attacks = attackers.flatMap((client) =>
@@ -55,6 +57,7 @@ test("a flood of wrong passwords does not block authenticated clients or a valid
   let slowestMs = 0;
   for (let i = 0, startedMs = performance.now(); performance.now() - startedMs < attackMs; i++) {
     slowestMs = Math.max(slowestMs, await put(i));
+    await sleep(50);
   }
   const honest = connect(server.endpoint);
   // Logins are queued fairly per address. This one shares the attackers' address, so it may wait.

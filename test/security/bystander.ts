@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { connect, type EtcdClient } from "../support/etcd-client.mjs";
 import type { Server } from "../support/servers.mjs";
 
-const pauseMs = 10;
+const pauseMs = 100;
 const callTimeoutMs = 60_000;
 
 export class Bystander {

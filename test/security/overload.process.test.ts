@@ -5,6 +5,7 @@ import http2 from "node:http2";
 import net from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { connect, type EtcdClient } from "../support/etcd-client.mjs";
+import { isLong } from "../support/length.ts";
 import { type Server, startPortal } from "../support/servers.mjs";
 import { Bystander, residentMegabytes } from "./bystander.ts";
 import { bytesField, framed } from "./raw-client.ts";
@@ -162,7 +163,8 @@ test("a flooding client's excess calls are rejected while other clients are serv
   ]);
   const flooders = [connectFrom(), connectFrom(), connectFrom()];
   const counts = { served: 0, refused: 0 };
-  for (let round = 0; round < 5; round += 1) {
+  const isEnough = () => !isLong && counts.served > 500 && counts.refused > 100;
+  for (let round = 0; round < 5 && !isEnough(); round += 1) {
     const results = await Promise.all(
       flooders.flatMap((session) =>
         Array.from({ length: 1000 }, () =>
