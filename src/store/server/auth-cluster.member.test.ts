@@ -32,8 +32,7 @@ beforeAll(async () => {
         ["listen-peer-urls", url],
         ["initial-advertise-peer-urls", url],
         ["initial-cluster", cluster],
-        ["heartbeat-interval", "20"],
-        ["election-timeout", "200"],
+        ["election-timeout", "3000"],
         ["bcrypt-cost", "4"],
       ]);
       return startServer(buildServerConfig("portal", texts).config, silentLogger);

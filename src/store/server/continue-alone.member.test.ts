@@ -32,6 +32,8 @@ async function openWorld() {
       ["initial-cluster-state", state],
       ["heartbeat-interval", "20"],
       ["election-timeout", "200"],
+      // A sync on a busy disk can outlast this election timeout.
+      ["unsafe-no-fsync", "true"],
       ["strict-reconfig-check", "false"],
     ]);
     const server = await startServer(buildServerConfig("portal", flags).config, silentLogger);

@@ -48,6 +48,8 @@ function start(
       "initial-cluster-state": state,
       "heartbeat-interval": "20",
       "election-timeout": "200",
+      // A sync on a busy disk can outlast this election timeout.
+      "unsafe-no-fsync": "true",
       // The strict check counts a member as active only after it has been connected for 5 s.
       "strict-reconfig-check": "false",
       ...flags,

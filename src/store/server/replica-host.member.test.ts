@@ -117,6 +117,8 @@ async function startPair(flags: Flags = {}): Promise<[TestMember, TestMember]> {
       "listen-native-urls": "127.0.0.1:0",
       "heartbeat-interval": "20",
       "election-timeout": "200",
+      // A sync on a busy disk can outlast this election timeout.
+      "unsafe-no-fsync": "true",
       ...flags,
     });
   const pair: [TestMember, TestMember] = [create(0), create(1)];
