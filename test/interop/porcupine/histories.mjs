@@ -20,11 +20,11 @@ const corruptedCopies = 6;
 const maxUnknownCalls = 4;
 
 /** Declares the test of a cluster with `size` members, and its control. `pauseMs` paces each client. */
-export function declareHistoryTests(size, { pauseMs }) {
+export function declareHistoryTests(size, { faults = Object.keys(disasters), pauseMs = 6 } = {}) {
   let history;
 
-  test(`${size} members stay linearizable under every fault (seed ${firstSeed})`, async () => {
-    history = await recordHistory(size, pauseMs, new Seeded(firstSeed + size));
+  test(`${size} members stay linearizable under ${faults.length} faults (seed ${firstSeed})`, async () => {
+    history = await recordHistory(size, { faults, pauseMs }, new Seeded(firstSeed + size));
     // The verdict has the numbers of calls and keys.
     expect(checkHistory(history)).toMatch(/^ok [1-9]/);
   });
@@ -38,10 +38,10 @@ export function declareHistoryTests(size, { pauseMs }) {
 }
 
 /**
- * Injects every fault once, in random order, under load. Resolves to the recorded calls as register
+ * Injects each fault once, in random order, under load. Resolves to the recorded calls as register
  * operations.
  */
-async function recordHistory(size, pauseMs, random) {
+async function recordHistory(size, { faults, pauseMs }, random) {
   const cluster = await startCluster({
     kinds: Array.from({ length: size }, () => kind),
     etcdBinary: kind === "etcd" ? binary("etcd") : undefined,
@@ -51,7 +51,7 @@ async function recordHistory(size, pauseMs, random) {
     const members = () => cluster.members;
     const load = new RecordedLoad({ members, random, clients: 10, keys: 16, pauseMs });
     try {
-      await injectDisasters(cluster, random.shuffled(Object.keys(disasters)), random, {
+      await injectDisasters(cluster, random.shuffled(faults), random, {
         durationMs: 1_200,
       });
     } finally {
