@@ -4,12 +4,11 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
+import { type Scheduler, startSmallScheduler } from "../support/scheduler.mjs";
 
 let scheduler: Scheduler;
 beforeAll(async () => {
-  const options = { agents: 2, transfers: 1, leaseTtlMs: 300_000 };
-  scheduler = await startScheduler({ kinds: ["portal"], ...options });
+  scheduler = await startSmallScheduler({ agents: 2 });
 });
 afterAll(() => scheduler.stop());
 

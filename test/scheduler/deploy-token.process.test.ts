@@ -6,6 +6,7 @@ import { chmodSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { patienceMs } from "../../src/base/testing/patience.ts";
 import { runCommandLine } from "../../src/cli/cli.ts";
 import { testIo } from "../../src/cli/testing/test-io.ts";
 import { Portal } from "../../src/portal.ts";
@@ -14,9 +15,11 @@ import { mainScript, spawnServer } from "../support/servers.mjs";
 
 const canIsolate =
   process.getuid?.() === 0 && spawnSync("unshare", ["-m", "useradd", "--help"]).status === 0;
+/** Each poll runs a whole command. */
+const slowly = { interval: 250 };
 
 async function run(env: Record<string, string>, line: string, ...words: string[]) {
-  const { io, out, err } = testIo({ env });
+  const { io, out, err } = testIo({ env: { ...env, PORTAL_COMMAND_TIMEOUT: `${patienceMs}ms` } });
   expect(await runCommandLine([...line.split(" "), ...words], io), out() + err()).toBe(0);
   return out();
 }
@@ -34,11 +37,14 @@ test.runIf(canIsolate)("a token deploys, observes and rolls back its app", async
   chmodSync(folder, 0o711);
   execFileSync("cp", ["-a", "/etc", folder]);
   const unshare = ["unshare", "-m", "sh", "-c", 'mount --bind "$0/etc" /etc && exec "$@"', folder];
-  start("agent", unshare, "--isolate-apps", "--stop-workers", `--data-dir=${folder}/agent`);
+  const agentFlags = ["--isolate-apps", "--stop-workers", "--lease-ttl=5m"];
+  start("agent", unshare, ...agentFlags, `--data-dir=${folder}/agent`);
   start("transfer", [], "--no-http", "--deploy-listen=127.0.0.1:0");
   const operator = { PORTAL_ENDPOINTS: portal.endpoints.join() };
-  await expect.poll(() => run(operator, "token create shop")).toContain("portal://");
-  await expect.poll(() => run(operator, "get scheduler/agents/ --prefix")).toContain("isolation");
+  await expect.poll(() => run(operator, "token create shop"), slowly).toContain("portal://");
+  await expect
+    .poll(() => run(operator, "get scheduler/agents/ --prefix"), slowly)
+    .toContain("isolation");
   const laptop = { PORTAL_TOKEN: await run(operator, "token create shop") };
 
   const code = join(folder, "code");
@@ -55,7 +61,9 @@ test.runIf(canIsolate)("a token deploys, observes and rolls back its app", async
     `checks.ready.probe.command=${JSON.stringify(["sh", "-c", asApp])}`,
     ...["--", "sh", "-c", 'echo "$(id -un) serves $(cat built)"; exec sleep 600'],
   );
-  await expect.poll(() => run(laptop, "worker logs shop")).toContain("portal-app-shop serves one");
+  await expect
+    .poll(() => run(laptop, "worker logs shop"), slowly)
+    .toContain("portal-app-shop serves one");
   writeFileSync(join(code, "version"), "two");
   await run(laptop, "worker deploy shop", code);
   await run(laptop, "worker rollback shop --wait");

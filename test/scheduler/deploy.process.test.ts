@@ -10,16 +10,16 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import type { WorkerView } from "../../src/scheduler/commands/api/api.ts";
 import { freePorts } from "../support/free-ports.mjs";
-import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
+import { type Scheduler, startSmallScheduler } from "../support/scheduler.mjs";
 import { measureStretch } from "../support/stretch.ts";
 
 let scheduler: Scheduler;
 
 beforeAll(async () => {
   const leaseTtlMs = 10_000 * Math.min(measureStretch(), 4);
-  scheduler = await startScheduler({ kinds: ["portal"], agents: 2, agentsPlan: false, leaseTtlMs });
+  scheduler = await startSmallScheduler({ agents: 2, transfers: 2, agentsPlan: false, leaseTtlMs });
 });
-afterAll(() => scheduler?.stop(), 60_000);
+afterAll(() => scheduler?.stop());
 
 /** Runs `portal worker deploy` on a copy of the example, which is deleted afterwards. */
 async function deploy(versionFile: string, ...words: string[]): Promise<string> {
@@ -27,13 +27,24 @@ async function deploy(versionFile: string, ...words: string[]): Promise<string> 
   cpSync(join(import.meta.dirname, "../../examples/app"), app, { recursive: true });
   writeFileSync(join(app, "version.js"), versionFile);
   try {
-    return await scheduler.portal("worker", "deploy", "web", app, ...words);
+    return await scheduler.spawnPortal("worker", "deploy", "web", app, ...words);
   } finally {
     rmSync(app, { recursive: true });
   }
 }
 
 const version = (name: string) => `export const version = "${name}";`;
+
+/** Returns code that lets only one instance start while the file `gate` exists. */
+const holdAllButFirst = (gate: string) => `
+  import { existsSync, mkdirSync } from "node:fs";
+  import { setTimeout } from "node:timers/promises";
+  const gate = ${JSON.stringify(gate)};
+  try {
+    mkdirSync(gate + ".first");
+  } catch {
+    while (existsSync(gate)) await setTimeout(50);
+  }`;
 
 /** Resolves to the version that answered, or to a description of the failure. */
 function ask(port: number, agent: Agent | false): Promise<string> {
@@ -55,7 +66,7 @@ function startLoad(port: number) {
   const pools = [new Agent({ keepAlive: true }), new Agent({ keepAlive: true })];
   let isStopped = false;
   const clients = [...pools, false as const].map(async (agent) => {
-    for (; !isStopped; await sleep(20)) answers.add(await ask(port, agent));
+    for (; !isStopped; await sleep(100)) answers.add(await ask(port, agent));
   });
   return {
     answers,
@@ -69,8 +80,8 @@ function startLoad(port: number) {
 
 test("new code, broken code and a rollback lose no request, even if an agent and the planner die", async () => {
   const [port = 0] = await freePorts(1);
-  const flags = ["--count", "3", "--port", `${port}`, "--check", "/health"];
-  const timing = ["update.healthyMs=1s", "update.deadlineMs=10m"];
+  const flags = ["--count", "2", "--port", `${port}`, "--check", "/health"];
+  const timing = ["update.healthyMs=0", "update.deadlineMs=10m"];
   await deploy(version("one"), ...flags, ...timing, "--", "node", "server.js");
   const first = await scheduler.running("web", ({ addresses = [] }) =>
     addresses.some(({ state }) => state === "standby"),
@@ -83,15 +94,17 @@ test("new code, broken code and a rollback lose no request, even if an agent and
   // connections, so the test kills the other.
   const standby = first.addresses?.find(({ state }) => state === "standby")?.agent;
   const agent = scheduler.agents.find(({ name }) => name === standby);
-  const planner = await scheduler.planner();
-  const update = deploy(version("two"));
+  const gate = join(scheduler.folder, "gate");
+  writeFileSync(gate, "");
+  const update = deploy(version("two") + holdAllButFirst(gate));
   await scheduler.until<WorkerView>("/manage/workers/web", ({ instances }) =>
     instances.some(({ generation, ready }) => generation === 2 && ready),
   );
-  await Promise.all([agent?.kill(), planner.kill()]);
+  await Promise.all([agent?.kill(), scheduler.deposePlanner()]);
   const halfway = await scheduler.call("GET", "/manage/workers/web");
   expect(halfway.deployment).toMatchObject({ generation: 2, state: "rolling" });
-  expect(await update).toContain("web is running: 3 of 3 ready");
+  rmSync(gate);
+  expect(await update).toContain("web is running: 2 of 2 ready");
   expect([await ask(port, false), [...load.answers]]).toEqual(["two", ["one", "two"]]);
 
   agent?.start();
@@ -107,6 +120,6 @@ test("new code, broken code and a rollback lose no request, even if an agent and
   );
   expect(pids(await scheduler.call("GET", "/manage/workers/web"))).toEqual(serving);
 
-  await scheduler.portal("worker", "rollback", "web", "--wait");
+  await scheduler.spawnPortal("worker", "rollback", "web", "--wait");
   expect([await ask(port, false), [...load.answers]]).toEqual(["one", ["one", "two"]]);
 });

@@ -5,19 +5,15 @@ import { writeFileSync } from "node:fs";
 import { get } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { WorkerView } from "../../src/scheduler/commands/api/api.ts";
 import { freePorts } from "../support/free-ports.mjs";
-import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
+import { type Scheduler, startSmallScheduler } from "../support/scheduler.mjs";
 
 let scheduler: Scheduler;
 beforeAll(async () => {
-  scheduler = await startScheduler({
-    kinds: ["portal"],
-    agents: 1,
-    transfers: 1,
-    leaseTtlMs: 300_000,
-  });
+  scheduler = await startSmallScheduler();
 });
 afterAll(() => scheduler.stop());
 
@@ -26,6 +22,9 @@ function write(name: string, content: string): string {
   writeFileSync(path, content);
   return path;
 }
+
+/** Each read of a log involves the Transfer, the member and the agent. */
+const slowly = { interval: 250 };
 
 async function logOf(name: string): Promise<string> {
   return (await fetch(`${scheduler.transfers[0]?.url}/manage/workers/${name}/logs`)).text();
@@ -58,12 +57,12 @@ test("the processes of a pm2 cluster share a port, restart individually and stop
     });
   await expect.poll(async () => pids.add(await ask()).size).toBe(2);
   process.kill(Number([...pids][0]), "SIGKILL");
-  await expect.poll(() => logOf("shop")).toContain("; restarting");
+  await expect.poll(() => logOf("shop"), slowly).toContain("; restarting");
   await expect.poll(async () => pids.add(await ask()).size).toBe(3);
   expect((await scheduler.running("shop")).instances[0]?.restarts).toBe(0);
   await scheduler.call("POST", "/manage/workers/shop/stop");
   await expect
-    .poll(async () => (await logOf("shop")).match(/goodbye from \d+/g)?.sort())
+    .poll(async () => (await logOf("shop")).match(/goodbye from \d+/g)?.sort(), slowly)
     .toEqual(["goodbye from 00", "goodbye from 11"]);
 });
 
@@ -101,7 +100,7 @@ test("a cluster is reloaded without a failed request, survives broken code and r
   const answers = new Set<string>();
   let isOver = false;
   const load = (async () => {
-    while (!isOver) answers.add(await ask().catch(String));
+    for (; !isOver; await sleep(30)) answers.add(await ask().catch(String));
   })();
   const untilView = (isMet: (view: WorkerView) => boolean) =>
     scheduler.until<WorkerView>("/manage/workers/site", isMet);
@@ -117,7 +116,9 @@ test("a cluster is reloaded without a failed request, survives broken code and r
   await apply("b");
   await untilView(({ instances }) => instances[0]?.generation === 4 && instances[0].ready);
   // The view can report the reload before the last output and the next reply have arrived.
-  await expect.poll(async () => [answers.has("new b"), await count("goodbye")]).toEqual([true, 2]);
+  await expect
+    .poll(async () => [answers.has("new b"), await count("goodbye")], slowly)
+    .toEqual([true, 2]);
   isOver = true;
   await load;
   expect([...answers, await count("goodbye")]).toEqual(["old a", "new b", 2]);
@@ -125,14 +126,14 @@ test("a cluster is reloaded without a failed request, survives broken code and r
   expect(await scheduler.portal("worker", "signal", "site/0", "hup")).toMatch(
     /SIGHUP to processes \d+, \d+\n/,
   );
-  await expect.poll(() => count("hup")).toBe(2);
+  await expect.poll(() => count("hup"), slowly).toBe(2);
   // A signal that is sent to the primary by hand must not disable its restarts.
   const { pid = 0 } = (await untilView(() => true)).instances[0] ?? {};
   expect(pid).toBeGreaterThan(1);
   process.kill(pid, "SIGHUP");
-  await expect.poll(() => count("hup")).toBe(4);
+  await expect.poll(() => count("hup"), slowly).toBe(4);
   await scheduler.call("POST", "/manage/workers/site/signal", { signal: "SIGUSR2" });
-  await expect.poll(() => logOf("site")).toContain("; restarting");
+  await expect.poll(() => logOf("site"), slowly).toContain("; restarting");
 });
 
 test("a pm2 app has process.send and an open input, and its lines have timestamps", async () => {
@@ -152,11 +153,11 @@ test("a pm2 app has process.send and an open input, and its lines have timestamp
   };
   await scheduler.portal("worker", "import", write("bot.json", JSON.stringify(app)));
   await scheduler.running("bot");
-  await expect.poll(() => logOf("bot")).toBe("true 2\n");
+  await expect.poll(() => logOf("bot"), slowly).toBe("true 2\n");
   const since = new Date(Date.now() + 20);
   await expect.poll(Date.now).toBeGreaterThan(since.getTime() + 20);
   await scheduler.call("POST", "/manage/workers/bot/stop");
-  await expect.poll(() => logOf("bot")).toBe("true 2\nshutdown\n");
+  await expect.poll(() => logOf("bot"), slowly).toBe("true 2\nshutdown\n");
   expect(
     await scheduler.portal("worker", "logs", "bot", "-t", "--since", since.toISOString()),
   ).toMatch(/^\S+Z shutdown\n$/);
@@ -178,9 +179,9 @@ test("imported arguments and variables reach the programs verbatim", async () =>
       `[Service]\nWorkingDirectory=${scheduler.folder}\nExecStartPre=-false\nExecStartPre=echo before\nExecStart=sh say "a b" | \`id\``,
     ),
   );
-  await expect.poll(() => logOf("web")).toContain("<7000><a b><web.1>");
-  await expect.poll(() => logOf("queue")).toContain("<8009><it's $(id)><* 9><q9>");
-  await expect.poll(() => logOf("unit")).toContain("before\n<a b><|><`id`><>");
+  await expect.poll(() => logOf("web"), slowly).toContain("<7000><a b><web.1>");
+  await expect.poll(() => logOf("queue"), slowly).toContain("<8009><it's $(id)><* 9><q9>");
+  await expect.poll(() => logOf("unit"), slowly).toContain("before\n<a b><|><`id`><>");
 });
 
 test("exec uses a worker's variables, secrets and directory, locally and on an agent", async () => {
@@ -194,8 +195,10 @@ test("exec uses a worker's variables, secrets and directory, locally and on an a
     secrets: { B: "word" },
   });
   for (const where of [[], ["--remote"]]) {
+    // A local command inherits the output of its process.
+    const portal = (where.length === 0 ? scheduler.spawnPortal : scheduler.portal).bind(scheduler);
     const exec = (line: string) =>
-      scheduler.portal("worker", "exec", "idle/2", "--shell", ...where, "--", line);
+      portal("worker", "exec", "idle/2", "--shell", ...where, "--", line);
     expect(await exec("test $B = hush && echo $A $PORTAL_WORKER/$PORTAL_SLOT $(pwd)")).toContain(
       "1 idle/2 /usr",
     );

@@ -5,21 +5,23 @@ import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { startScheduler } from "../support/scheduler.mjs";
+import { startSmallScheduler } from "../support/scheduler.mjs";
 import { mainScript, spawnServer } from "../support/servers.mjs";
 
 const canIsolate =
   process.getuid?.() === 0 && spawnSync("unshare", ["-m", "useradd", "--help"]).status === 0;
+/** Each poll runs a whole command. */
+const slowly = { interval: 250 };
 
 async function startIsolatingAgent() {
-  const scheduler = await startScheduler({ kinds: ["portal"], agents: 0, transfers: 1 });
+  const scheduler = await startSmallScheduler({ agents: 0, transfers: 0 });
   const { folder, cluster } = scheduler;
   chmodSync(folder, 0o711);
   execFileSync("cp", ["-a", "/etc", folder]);
   const script = 'mount --bind "$0/etc" /etc && AGENT_SECRET=hidden exec "$@"';
   const command = [
     ...["unshare", "-m", "sh", "-c", script, folder, process.execPath, mainScript, "agent"],
-    ...["--isolate-apps", "--stop-workers", "--data-dir", join(folder, "agent")],
+    ...["--isolate-apps", "--stop-workers", "--lease-ttl=5m", "--data-dir", join(folder, "agent")],
     ...["--endpoints", cluster.endpoints.join(",")],
   ];
   const agent = spawnServer({ name: "agent", command });
@@ -27,7 +29,9 @@ async function startIsolatingAgent() {
     await agent.stop();
     await scheduler.stop();
   });
-  await scheduler.until<{ agents: unknown[] }>("/manage/agents", ({ agents }) => agents.length > 0);
+  await expect
+    .poll(() => scheduler.portal("get", "scheduler/agents/", "--prefix"), slowly)
+    .toContain("isolation");
   return scheduler;
 }
 
@@ -38,7 +42,7 @@ test.runIf(canIsolate)("each app has its own user, files, socket and environment
   writeFileSync(join(code, "lib", "file"), "private\n");
   const report = async (name: string) => {
     const read = () => scheduler.portal("worker", "logs", name).catch(String);
-    await expect.poll(read).toMatch(/<.*>/);
+    await expect.poll(read, slowly).toMatch(/<.*>/);
     return /<(.*)>/.exec(await read())?.[1]?.split(" ") ?? [];
   };
   const script = `echo private | tee uploads/file > "$HOME/file"
@@ -61,7 +65,7 @@ test.runIf(canIsolate)("each app has its own user, files, socket and environment
   expect(await report("Shop")).toEqual(["0"]);
 
   await scheduler.portal("worker", "create", "blog", `--cwd=${directories[0]}`, ...reader);
-  await expect.poll(() => scheduler.portal("worker", "logs", "blog")).toMatch(/cd/);
+  await expect.poll(() => scheduler.portal("worker", "logs", "blog"), slowly).toMatch(/cd/);
 
   // Another user takes the port of an instance that is still starting.
   const slow = ["--assign-ports=http", "--check=/", "--", "sh", "-c", 'echo "<$PORT>"; sleep 600'];
@@ -71,6 +75,6 @@ test.runIf(canIsolate)("each app has its own user, files, socket and environment
   const other = spawn(process.execPath, ["-e", serve], { uid: 65534, gid: 65534, cwd: "/" });
   onTestFinished(() => void other.kill());
   const why = () => scheduler.portal("worker", "why", "slow");
-  await expect.poll(why).toMatch(/another user's|is healthy/);
+  await expect.poll(why, slowly).toMatch(/another user's|is healthy/);
   expect(await why()).toContain(`another user's program listens on port ${port}`);
 });

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { freePorts } from "../support/free-ports.mjs";
-import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
+import { type Scheduler, startSmallScheduler } from "../support/scheduler.mjs";
 
 const program =
   "http.createServer((_, r) => r.end('pid ' + process.pid)).listen(process.env.PORT, '127.0.0.1')";
@@ -13,14 +13,9 @@ let port = 0;
 const ask = () => fetch(`http://127.0.0.1:${port}`).then((reply) => reply.text(), String);
 
 beforeAll(async () => {
-  scheduler = await startScheduler({
-    kinds: ["portal"],
-    agents: 1,
-    transfers: 1,
-    leaseTtlMs: 60_000,
-  });
+  scheduler = await startSmallScheduler({ transfers: 0 });
   [port = 0] = await freePorts(1);
-  await scheduler.portal(
+  await scheduler.spawnPortal(
     "worker",
     "create",
     "web",
@@ -32,7 +27,7 @@ beforeAll(async () => {
     program,
   );
 });
-afterAll(() => scheduler?.stop(), 60_000);
+afterAll(() => scheduler?.stop());
 
 test("the forwarder outlives a killed agent, is replaced if it dies, and exits with the workers", async () => {
   const [agent] = scheduler.agents;

@@ -54,8 +54,11 @@ export interface Scheduler {
   until<View>(path: string, isDone: (view: View) => boolean, timeoutMs?: number): Promise<View>;
   running(name: string, isDone?: (worker: WorkerView) => boolean): Promise<WorkerView>;
   portal(...words: string[]): Promise<string>;
+  spawnPortal(...words: string[]): Promise<string>;
   planner(): Promise<SchedulerProcess>;
+  deposePlanner(): Promise<void>;
   stop(): Promise<void>;
 }
 
 export function startScheduler(options?: SchedulerOptions): Promise<Scheduler>;
+export function startSmallScheduler(options?: SchedulerOptions): Promise<Scheduler>;

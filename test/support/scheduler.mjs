@@ -6,13 +6,15 @@ import { mkdtempSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { root, run } from "../../tools/support.mjs";
 import { startCluster } from "./cluster.mjs";
 import { freePorts } from "./free-ports.mjs";
 import { mainScript, spawnServer } from "./servers.mjs";
-import { until } from "./until.mjs";
+import { patienceMs, until } from "./until.mjs";
 
-const patienceMs = 180_000;
+/** Each poll makes a Transfer read the scheduler's whole state, so frequent ones slow the test down. */
+const pollPauseMs = 150;
 
 /** Resolves when every agent has registered and every Transfer answers. See SchedulerOptions in scheduler.d.mts. */
 export async function startScheduler(options = {}) {
@@ -31,6 +33,12 @@ export async function startScheduler(options = {}) {
     throw error;
   }
   return scheduler;
+}
+
+/** By default, starts one process of each kind, with a lease that no load can make expire. */
+export function startSmallScheduler(options = {}) {
+  const member = { kinds: ["portal"], memberArguments: ["--unsafe-no-fsync"] };
+  return startScheduler({ ...member, agents: 1, transfers: 1, leaseTtlMs: 300_000, ...options });
 }
 
 class Scheduler {
@@ -73,7 +81,10 @@ class Scheduler {
     );
     for (const transfer of this.transfers) transfer.start();
     await Promise.all(this.transfers.map((transfer) => this.waitUntilServing(transfer)));
-    await this.until("/manage/agents", (view) => view.agents.length === agents);
+    await until(
+      "an agent has not registered",
+      async () => (await this.#read("scheduler/agents")).length === agents,
+    );
   }
 
   get parts() {
@@ -124,7 +135,7 @@ class Scheduler {
         `${path} did not reach the expected state: ${last?.stack ?? JSON.stringify(last, null, 1)}`,
       async () => {
         last = await this.call("GET", path).catch((error) => error);
-        return !(last instanceof Error) && isDone(last);
+        return (!(last instanceof Error) && isDone(last)) || sleep(pollPauseMs, false);
       },
       timeoutMs,
     );
@@ -138,20 +149,27 @@ class Scheduler {
     return this.until(`/manage/workers/${name}`, isRunning);
   }
 
-  /**
-   * Runs the `portal` CLI against this cluster. Resolves to its output, and rejects if it fails.
-   */
-  async portal(...words) {
+  /** Runs a `portal` command in this process. Resolves to its output, and rejects if it fails. */
+  portal(...words) {
+    return this.#runCommand(words, async (args) => {
+      const { runCommandLine } = await import("../../src/cli/cli.ts");
+      const { testIo } = await import("../../src/cli/testing/test-io.ts");
+      const { io, out } = testIo();
+      return { status: await runCommandLine(args, { ...io, stderr: io.stdout }), output: out() };
+    });
+  }
+
+  /** Like `portal`, but in a new process. Four calls cost as much as loading the commands here. */
+  spawnPortal(...words) {
+    return this.#runCommand(words, (args) =>
+      run(process.execPath, [mainScript, ...args], { capture: true, cwd: root }),
+    );
+  }
+
+  async #runCommand(words, execute) {
     const at = words.includes("--") ? words.indexOf("--") : words.length;
-    const endpoints = ["--endpoints", this.cluster.endpoints.join(",")];
-    const args = [
-      mainScript,
-      ...words.slice(0, at),
-      ...endpoints,
-      `--command-timeout=${patienceMs}ms`,
-      ...words.slice(at),
-    ];
-    const { status, output } = await run(process.execPath, args, { capture: true, cwd: root });
+    const flags = [`--endpoints=${this.cluster.endpoints}`, `--command-timeout=${patienceMs}ms`];
+    const { status, output } = await execute(words.toSpliced(at, 0, ...flags));
     if (status === 0) return output;
     throw new Error(`portal ${words.join(" ")} exited with status ${status}:\n${output}`);
   }
@@ -160,7 +178,8 @@ class Scheduler {
   async planner() {
     let found;
     await until("no planner was elected", async () => {
-      const [name] = await this.#candidates();
+      const [leader] = await this.#candidates();
+      const name = leader && Buffer.from(leader.value).toString();
       found = this.parts.find(
         (part) => part.isRunning && name?.endsWith(part.port ? `:${part.port}` : ` ${part.name}`),
       );
@@ -169,15 +188,25 @@ class Scheduler {
     return found;
   }
 
-  /**
-   * Returns the planner candidates with the leader first, or none if the member does not answer.
-   */
-  async #candidates() {
+  /** Kills the planner and revokes its lease, so that its successor need not wait for the expiry. */
+  async deposePlanner() {
+    const planner = await this.planner();
+    const [{ lease }] = await this.#candidates();
+    await planner.kill();
+    await this.cluster.running[0].client.call("leaseRevoke", { ID: lease });
+  }
+
+  /** Returns the keys of the planner election, with the leader's first. */
+  #candidates() {
+    return this.#read("scheduler/planner");
+  }
+
+  /** Returns the keys below `parent`, oldest first, or none if the member does not answer. */
+  async #read(parent) {
     const [member] = this.cluster.running;
-    const [key, rangeEnd] = ["scheduler/planner/", "scheduler/planner0"].map((t) => Buffer.from(t));
+    const [key, rangeEnd] = [Buffer.from(`${parent}/`), Buffer.from(`${parent}0`)];
     const { kvs } = await member.client.call("range", { key, rangeEnd }).catch(() => ({ kvs: [] }));
-    const sorted = kvs.sort((a, b) => Number(a.createRevision) - Number(b.createRevision));
-    return sorted.map(({ value }) => Buffer.from(value).toString());
+    return kvs.sort((a, b) => Number(a.createRevision) - Number(b.createRevision));
   }
 
   /** Stops everything. The agents go first, because they need the cluster to stop their workers. */
@@ -227,6 +256,6 @@ class SchedulerProcess {
   }
 
   async end() {
-    await this.#server?.terminate(20_000);
+    await this.#server?.terminate();
   }
 }

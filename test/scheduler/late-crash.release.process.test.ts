@@ -4,14 +4,14 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { WorkerView } from "../../src/scheduler/commands/api/api.ts";
-import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
+import { type Scheduler, startSmallScheduler } from "../support/scheduler.mjs";
 
 let scheduler: Scheduler;
 
 beforeAll(async () => {
-  scheduler = await startScheduler({ kinds: ["portal"], agents: 1, leaseTtlMs: 40_000 });
+  scheduler = await startSmallScheduler();
 });
-afterAll(() => scheduler?.stop(), 60_000);
+afterAll(() => scheduler?.stop());
 
 const server = `require("http").createServer((request, response) => {
   response.writeHead(request.headers.host === "shop.test" ? 200 : 301).end();
@@ -21,7 +21,7 @@ function deploy(code: string, ...words: string[]): Promise<string> {
   const app = join(scheduler.folder, "app");
   mkdirSync(app, { recursive: true });
   writeFileSync(join(app, "server.cjs"), code);
-  return scheduler.portal("worker", "deploy", "web", app, ...words);
+  return scheduler.spawnPortal("worker", "deploy", "web", app, ...words);
 }
 
 test("code that crashes within the rollback window is rolled back", async () => {
