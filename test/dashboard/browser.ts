@@ -20,6 +20,8 @@ const disabledFeatures = [
   // Every window would load these two pages, which takes a second of CPU time.
   "WebUIOmniboxPopup",
   "WebUIOmniboxAimPopup",
+  // Every window would start a second renderer, which no test uses.
+  "SpareRendererForSitePerProcess",
   // These contact other servers.
   "AimEnabled",
   "LensOverlay",
@@ -45,6 +47,7 @@ const extendToastsScript = `{
   const set = setTimeout;
   globalThis.setTimeout = (call, ms, ...rest) => set(call, ms >= 8000 ? ${patienceMs} : ms, ...rest);
 }`;
+const viewport = { width: 1280, height: 800 };
 const executableNames = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
 /** Returns the path of Chromium, or undefined if it is not installed. */
@@ -60,6 +63,8 @@ export class TestBrowser implements AsyncDisposable {
   readonly #browser: Browser;
   /** The errors and cross-origin requests seen on any page. Tests expect this to be empty. */
   readonly violations: string[] = [];
+  #sharedPage: Page | undefined;
+  #loads = 0;
 
   private constructor(browser: Browser) {
     this.#browser = browser;
@@ -70,9 +75,25 @@ export class TestBrowser implements AsyncDisposable {
     return new TestBrowser(await chromium.launch({ executablePath, args, timeout: patienceMs }));
   }
 
+  /**
+   * Loads a new document into a window that all calls share, which costs a fraction of a new window.
+   * The addresses must have one origin. Cookies and storage carry over.
+   */
+  async load(address: string): Promise<Page> {
+    // An address that differs only in its fragment would keep the document.
+    const { href } = Object.assign(new URL(address), { search: `${this.#loads++}` });
+    await this.#sharedPage?.setViewportSize(viewport);
+    await this.#sharedPage?.goto(href);
+    this.#sharedPage ??= await this.open(href);
+    return this.#sharedPage;
+  }
+
+  /** Opens a window with its own cookies and storage. */
   async open(address: string, options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext({
-      viewport: { width: 1280, height: 800 },
+      viewport,
+      // Each frame of a transition is painted in software.
+      reducedMotion: "reduce",
       ...options,
     });
     await context.addInitScript({ content: extendToastsScript });
@@ -93,6 +114,11 @@ export class TestBrowser implements AsyncDisposable {
     });
     await page.goto(address);
     return page;
+  }
+
+  async closeWindows(): Promise<void> {
+    this.#sharedPage = undefined;
+    await Promise.all(this.#browser.contexts().map((context) => context.close()));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

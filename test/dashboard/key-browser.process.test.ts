@@ -1,9 +1,11 @@
 // Tests the key browser's search, editor, comparisons, copies, files and masking in a real browser.
 // The tests share one member and one page.
 
-import { readFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { startTestDashboard, type TestDashboard } from "../../src/dashboard/testing/dashboard.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 import { findChromium, TestBrowser } from "./browser.ts";
@@ -171,10 +173,13 @@ describe.skipIf(!chromium)("the key browser", { timeout: 900_000 }, () => {
 
   test("uploads, downloads and replaces a large binary value", async () => {
     const buffer = Buffer.alloc(1_200_000, Buffer.from([0, 255, 13, 10, 128, 7, 1]));
-    const choose = (name: string, buffer: Buffer) =>
-      page
-        .getByLabel("File", { exact: true })
-        .setInputFiles({ name, mimeType: "text/plain", buffer });
+    const folder = await mkdtemp(join(tmpdir(), "portal-upload-"));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    // Playwright takes seconds to pass a large buffer to the page.
+    const choose = async (name: string, buffer: Buffer) => {
+      await writeFile(join(folder, name), buffer);
+      await page.getByLabel("File", { exact: true }).setInputFiles(join(folder, name));
+    };
     const upload = () => page.getByRole("dialog").getByRole("button", { name: "Upload" }).click();
     await visit({ prefix: `${root}files/` });
     await page.getByText("No keys match this prefix").waitFor();

@@ -1,5 +1,6 @@
 // Tests the dashboard in a real browser, against Portal or the cluster in PORTAL_TEST_ENDPOINTS.
 
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { setTimeout } from "node:timers/promises";
 import type { Page } from "playwright-core";
@@ -10,6 +11,7 @@ import {
   type TestDashboard,
 } from "../../src/dashboard/testing/dashboard.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
+import { isLong } from "../support/length.ts";
 import { findChromium, TestBrowser } from "./browser.ts";
 
 ignoreStalls();
@@ -36,24 +38,28 @@ const pageIds = [
   "maintenance",
 ];
 
+let browser: TestBrowser;
+beforeAll(async () => {
+  if (chromium) browser = await TestBrowser.start(chromium);
+});
+afterAll(() => browser?.[Symbol.asyncDispose]());
+
 describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
   let dashboard: TestDashboard;
-  let browser: TestBrowser;
   let address: string;
   let root: string;
   beforeAll(async () => {
     dashboard = await startTestDashboard();
     root = dashboard.prefix;
     address = await dashboard.listen();
-    browser = await TestBrowser.start(chromium as string);
   });
   afterAll(async () => {
-    await browser[Symbol.asyncDispose]();
+    await browser.closeWindows();
     await dashboard[Symbol.asyncDispose]();
     expect(browser.violations).toEqual([]);
   });
 
-  const open = (hash: string, options = {}) => browser.open(`${address}/#/${hash}`, options);
+  const open = (hash: string) => browser.load(`${address}/#/${hash}`);
   const value = async (key: string) => (await dashboard.client.get(key))?.text;
 
   test("browses to a key, edits it and restores an earlier version", async () => {
@@ -75,7 +81,6 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await expect.poll(() => value(key)).toBe('{"perSecond":100}');
     await page.locator(".toast", { hasText: "to revision" }).getByText("Undo").click();
     await expect.poll(() => value(key)).toBe('{"perSecond":250}');
-    await page.context().close();
   });
 
   test("shows concurrent changes and does not overwrite them without confirmation", async () => {
@@ -95,7 +100,6 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByRole("button", { name: "Keep my version" }).click();
     await page.getByRole("button", { name: "Save" }).click();
     await expect.poll(() => value(key)).toBe("mine");
-    await page.context().close();
   });
 
   test("confirms a deletion with the prefix and key count, and can undo it", async () => {
@@ -108,7 +112,6 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await expect.poll(() => value(`${root}gone/b`)).toBeUndefined();
     await page.getByRole("button", { name: "Undo" }).click();
     await expect.poll(() => value(`${root}gone/b`)).toBe("b");
-    await page.context().close();
   });
 
   test("centres the dialog that confirms the deletion of a key", async () => {
@@ -118,7 +121,6 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByRole("button", { name: "Delete", exact: true }).click();
     const { x = 0, width = 0 } = (await page.getByRole("dialog").boundingBox()) ?? {};
     expect(x + width / 2).toBe(1280 / 2);
-    await page.context().close();
   });
 
   test("lists changes under a prefix as they happen", async () => {
@@ -131,7 +133,6 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     // Values must be rendered as text, never as markup.
     await expect.poll(() => first.innerText()).toContain("<b>beat</b>");
     clearInterval(beat);
-    await page.context().close();
   });
 
   test("can be operated with the keyboard alone", async () => {
@@ -165,7 +166,6 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByRole("heading", { name: "Shortcuts" }).waitFor();
     await keyboard.press("Escape");
     await expect.poll(() => page.getByRole("dialog").count()).toBe(0);
-    await page.context().close();
   });
 
   test("handles a key pressed immediately after a page renders or a dialog closes", async () => {
@@ -178,7 +178,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
       });
       observer.observe(document, { childList: true, subtree: true });
     }`;
-    const page = await open("cluster");
+    const page = await browser.open(`${address}/#/cluster`);
     await page.addInitScript({ content: pressOnce(`document.querySelector("h1")`) });
     await page.reload();
     const help = page.getByRole("heading", { name: "Shortcuts" });
@@ -218,29 +218,32 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await field.fill("a");
     await expect.poll(() => page.url()).toContain("prefix=ab");
     expect(await field.inputValue()).toBe("ab");
-    await page.context().close();
   });
 
   test("fits a phone screen and passes accessibility checks in both themes", async () => {
     await dashboard.client.put(`${root}phone/${"a-long-name-".repeat(12)}`, "x".repeat(500));
     const axe = createRequire(import.meta.url).resolve("axe-core/axe.min.js");
-    for (const colorScheme of ["light", "dark"] as const) {
-      const page = await open("cluster", { viewport: { width: 360, height: 700 }, colorScheme });
-      for (const place of [...pageIds, `keys?prefix=${root}phone/`]) {
-        await page.goto(`${address}/#/${place}`);
+    for (const colorScheme of ["dark", "light"] as const) {
+      const page = await open("cluster");
+      await page.setViewportSize({ width: 360, height: 700 });
+      await page.emulateMedia({ colorScheme });
+      // The content security policy forbids external scripts, so axe is injected through the debugger.
+      await page.evaluate(`(() => { ${readFileSync(axe, "utf8")} })()`);
+      const ids = colorScheme === "light" || isLong ? pageIds : ["cluster"];
+      for (const place of [...ids, `keys?prefix=${root}phone/`]) {
+        await page.goto(new URL(`#/${place}`, page.url()).href);
         await page.locator("h1").waitFor();
         await page.waitForLoadState("load");
         // The placeholder fades in, so its contrast depends on the moment of the check.
         await expect.poll(() => page.locator(".loading").count()).toBe(0);
         const overflow = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
         expect([place, overflow]).toEqual([place, 0]);
-        expect([place, await accessibilityViolations(page, axe, colorScheme)]).toEqual([place, []]);
+        expect([place, await accessibilityViolations(page, colorScheme)]).toEqual([place, []]);
       }
       const ground = await page.evaluate(
         "getComputedStyle(document.documentElement).backgroundColor",
       );
       expect(ground).toBe(colorScheme === "light" ? "rgb(245, 246, 248)" : "rgb(16, 19, 23)");
-      await page.context().close();
     }
   });
 
@@ -260,7 +263,6 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByRole("button", { name: "Delete" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
     await page.getByText("This worker has been deleted").waitFor();
-    await page.context().close();
   });
 });
 
@@ -279,7 +281,6 @@ test.skipIf(!chromium || isStoreShared)(
     await dashboard.client.put("public/word", "hello");
     await auth.enable();
     const address = await dashboard.listen();
-    await using browser = await TestBrowser.start(chromium as string);
     const page = await browser.open(address);
     const signIn = async (password: string, name = "root") => {
       await page.getByLabel("Name").fill(name);
@@ -318,16 +319,11 @@ test.skipIf(!chromium || isStoreShared)(
 );
 
 /** Runs axe and returns each accessibility violation with the first element that has it. */
-async function accessibilityViolations(
-  page: Page,
-  axe: string,
-  scheme: "light" | "dark",
-): Promise<string[]> {
-  // The content security policy forbids external scripts, so axe is injected through the debugger.
+async function accessibilityViolations(page: Page, scheme: "light" | "dark"): Promise<string[]> {
   // The dark theme differs only in colour, so only its contrast is checked.
   const runOnly = scheme === "dark" ? { runOnly: ["color-contrast"] } : {};
   const options = { resultTypes: ["violations"], ...runOnly };
-  const source = `(() => { ${await sourceOf(axe)} })(); axe.run(${JSON.stringify(options)})`;
+  const source = `axe.run(${JSON.stringify(options)})`;
   const { violations } = (await page.evaluate(source)) as AxeResult;
   return violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`);
 }
@@ -337,9 +333,4 @@ interface AxeResult {
     readonly id: string;
     readonly nodes: readonly { readonly html: string; readonly failureSummary: string }[];
   }[];
-}
-
-async function sourceOf(path: string): Promise<string> {
-  const { readFile } = await import("node:fs/promises");
-  return readFile(path, "utf8");
 }

@@ -5,7 +5,7 @@ import { get } from "node:http";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { freePorts } from "../support/free-ports.mjs";
-import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
+import { type Scheduler, startSmallScheduler } from "../support/scheduler.mjs";
 import { findChromium, TestBrowser } from "./browser.ts";
 
 const chromium = findChromium();
@@ -21,14 +21,9 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
   let browser: TestBrowser;
   const create = (name: string, shell: string, more: object) =>
     scheduler.call("POST", "/manage/create", { name, run: { shell }, ...more });
-  const open = (hash: string) => browser.open(`${scheduler.transfers[0]?.url}/#/${hash}`);
+  const open = (hash: string) => browser.load(`${scheduler.transfers[0]?.url}/#/${hash}`);
   beforeAll(async () => {
-    scheduler = await startScheduler({
-      kinds: ["portal"],
-      agents: 1,
-      transfers: 1,
-      leaseTtlMs: 300_000,
-    });
+    scheduler = await startSmallScheduler();
     const lines = "echo needle; seq 1000; printf '10%%\\r100%%\\n'; echo alas >&2; exec sleep 1000";
     await create(long, lines, { logs: { stderrApart: true } });
     await create("job", "true", { kind: "job" });
@@ -56,7 +51,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await expect.poll(() => reason.innerText()).toContain("restarting now");
     await page.getByRole("link", { name: "job", exact: true }).click();
     await page.getByRole("cell", { name: "succeeded" }).waitFor();
-    await page.context().close();
   });
 
   test("names the secrets that a rollback would restore", async () => {
@@ -65,7 +59,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     const page = await open("workers/keyed?tab=history");
     await page.getByRole("button", { name: "Roll back to this generation" }).click();
     expect(await page.getByRole("dialog").innerText()).toContain("the secrets API_KEY");
-    await page.context().close();
   });
 
   test("shows an app's processes, whose pages offer no edit", async () => {
@@ -81,7 +74,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await page.getByRole("link", { name: "store", exact: true }).click();
     await page.getByRole("link", { name: "All processes" }).click();
     await expect.poll(() => page.getByRole("log").innerText()).toMatch(/store\.mailer\/0\s+sent/);
-    await page.context().close();
   });
 
   test("shows when a trial restore last succeeded, as `portal status` does", async () => {
@@ -94,7 +86,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
       await expect
         .poll(() => page.locator("main").innerText())
         .toMatch(/trial restore\s+succeeded 3/i);
-      await page.context().close();
     }
     expect(await scheduler.portal("status", "bakery")).toMatch(
       /restore +last trial.* succeeded 3 h/,
@@ -127,7 +118,9 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     };
     await expect.poll(() => visit("/")).toBe(200);
     expect(await visit("/<b>\x9b")).toBe(502);
-    await expect.poll(() => scheduler.portal("status", "kiosk")).toMatch(/errors +1 /);
+    await expect
+      .poll(() => scheduler.portal("status", "kiosk"), { interval: 250 })
+      .toMatch(/errors +1 /);
     const page = await open("workers/kiosk");
     await page.getByText("Failed requests").waitFor();
     await page.getByRole("link", { name: "1 failed" }).click();
@@ -135,7 +128,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await expect.poll(shown).toMatch(/^requests@agent-1.* GET \/<b>\\x9b 502 .*failed: .*\n$/);
     await page.getByRole("searchbox").fill("");
     await expect.poll(shown).toContain("GET / 200");
-    await page.context().close();
   });
 
   test("runs a schedule now", async () => {
@@ -143,7 +135,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     const page = await open("workers/yearly");
     await page.getByRole("button", { name: "Run now" }).click();
     await page.getByRole("cell", { name: "succeeded" }).waitFor();
-    await page.context().close();
   });
 
   test("filters a log by stream, searches beyond the visible lines and downloads all of it", async () => {
@@ -165,7 +156,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     expect(await text(await download.createReadStream())).toMatch(/^needle\n1\n.*\n1000\n/s);
     await page.getByLabel("Timestamps").check();
     await expect.poll(shown).toMatch(/^\d{4}-\d\d-\d\dT[\d:.]+Z needle\n$/);
-    await page.context().close();
   });
 
   test("shows the address, ports and releases, and restarts one instance", async () => {
@@ -204,7 +194,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await expect
       .poll(() => page.locator(".generations").innerText())
       .toMatch(new RegExp(`${release} (commit \\w{7}.*)?created`));
-    await page.context().close();
   });
 
   test("shows both versions during an update, and rolls it back", async () => {
@@ -224,6 +213,5 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await page.getByRole("dialog").getByRole("button", { name: "Roll back" }).click();
     await rollout.waitFor({ state: "detached" });
     expect((await scheduler.running("shop")).spec.update.healthyMs).toBe(0);
-    await page.context().close();
   });
 });
