@@ -8,7 +8,8 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
-import { expect, onTestFinished, test } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { isLong } from "./support/length.ts";
 import { removeFolder } from "./support/remove-folder.ts";
 import { mainScript, portalScript, startPortal } from "./support/servers.mjs";
 
@@ -43,9 +44,13 @@ type Launch = (
   cwd: string,
 ) => Promise<{ pid: number }>;
 
+let sharedMember: ReturnType<typeof startPortal> | undefined;
+afterAll(async () => (await sharedMember)?.stop());
+
 /** Launches a program that needs a running member, such as an agent or a proxy. */
 const besideMember: Launch = async (words, env, cwd) => {
-  const { endpoint } = await start([etcd]);
+  sharedMember ??= startPortal();
+  const { endpoint } = await sharedMember;
   const child = spawn(portalScript, [...words, `--endpoints=${endpoint}`], {
     cwd,
     env: { ...process.env, ...env },
@@ -79,10 +84,13 @@ async function underSystemd(command: string[], prefix: string, launch: Launch = 
   return { pid, notifications };
 }
 
-test.runIf(has("python3") && has("perl")).each([
+const sockets: [string, string][] = [
   ["a path", ""],
   ["an abstract name", "@"],
-])(
+];
+
+// The next test passes a path to the same launcher.
+test.runIf(has("python3") && has("perl")).each(sockets.slice(isLong ? 0 : 1))(
   "bin/etcd sends READY, WATCHDOG and STOPPING from its own pid to a systemd socket at %s",
   async (_, prefix) => {
     const { pid, notifications } = await underSystemd([etcd], prefix);
@@ -102,10 +110,7 @@ test
   expect(notifications).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
 });
 
-test.runIf(has("python3")).each([
-  ["a path", ""],
-  ["an abstract name", "@"],
-])(
+test.runIf(has("python3")).each(sockets)(
   "a member without a launcher notifies a systemd socket at %s from its own pid",
   async (_, prefix) => {
     const { pid, notifications } = await underSystemd(

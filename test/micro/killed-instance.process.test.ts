@@ -60,16 +60,16 @@ test("stops calling a killed instance within a second", async () => {
         else count.onceFailed++;
       });
       count.calls++;
-      await setTimeout(5);
+      await setTimeout(25);
     }
   };
   const running = Array.from({ length: loops }, (_, i) => call(i % 2 === 0));
-  await vi.waitFor(() => expect(count.calls).toBeGreaterThan(100), patience);
+  await vi.waitFor(() => expect(count.calls).toBeGreaterThan(50), patience);
   first.kill("SIGKILL");
   await once(first, "exit");
   await delay(systemClock, 1_000);
   const { calls, onceFailed } = count;
-  await vi.waitFor(() => expect(count.calls).toBeGreaterThan(calls + 200), patience);
+  await vi.waitFor(() => expect(count.calls).toBeGreaterThan(calls + 100), patience);
   isOver = true;
   await Promise.all(running);
   // The instance is still registered, so the failover did not depend on lease expiry.

@@ -1,18 +1,30 @@
-// Runs examples/shop as twelve processes, and replaces each one while customers place orders and
-// prices change.
+// Runs examples/shop as real processes, and replaces them while customers place orders and prices
+// change.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
+import { isLong } from "../support/length.ts";
 
 const require = createRequire(import.meta.url);
 const { Portal } = require("portal-kv");
 const { createClient, NetworkClient, PortalRegistry } = require("portal-kv/micro");
 const contracts = require("../../examples/shop/contracts.mjs");
 
-const names = ["orders", "mail", "stock", "catalog"];
+/**
+ * Lists what happens to each instance of a service. No mail process is killed, because its claimed
+ * events would wait for its lease to expire.
+ */
+const fates = isLong
+  ? {
+      orders: ["stop", "kill", "stop"],
+      mail: ["stop", "stop", "stop"],
+      stock: ["stop", "kill", "stop"],
+      catalog: ["stop", "kill", "stop"],
+    }
+  : { orders: ["kill", "stay"], mail: ["stop"], stock: ["stay"], catalog: ["stop", "stay"] };
 const items = ["tea", "rice", "salt"];
 const shelf = 1_000_000;
 const patienceMs = 300_000;
@@ -40,7 +52,7 @@ async function stop(program) {
 
 /** Orders one item repeatedly until the shop closes, and changes its price on every third order. */
 async function shopFor(item, { catalog, orders }, state) {
-  for (let i = 0; state.isOpen; i++) {
+  for (let i = 0; state.isOpen || i <= 4; i++) {
     const cents = 100 + Math.floor(i / 3);
     if (i % 3 === 0) await catalog.setPrice({ item, cents, version: i });
     // This stands for a late copy of the first call.
@@ -53,17 +65,17 @@ async function shopFor(item, { catalog, orders }, state) {
     });
     expect(order).toMatchObject({ cents: 2 * cents, placedAt: expect.any(Date) });
     state.ordered.push(order);
-    await setTimeout(30);
+    await setTimeout(isLong ? 30 : 150);
   }
 }
 
-test("loses no order, stock, mail or price change during a rolling restart", {
-  timeout: patienceMs,
-}, async () => {
+test("loses no order, stock, mail or price change during a rolling restart", async () => {
   const portal = await Portal.start({ memory: true });
   onTestFinished(() => portal.close());
   const [endpoint] = portal.endpoints;
-  const first = names.flatMap((name) => [1, 2, 3].map(() => start(name, endpoint)));
+  const first = Object.entries(fates).flatMap(([name, list]) =>
+    list.map((fate) => Object.assign(start(name, endpoint), { fate })),
+  );
   await Promise.all(first.map(({ ready }) => ready));
   const calls = new NetworkClient({
     registry: new PortalRegistry(portal.client),
@@ -78,10 +90,8 @@ test("loses no order, stock, mail or price change during a rolling restart", {
   const state = { isOpen: true, ordered: [] };
   const second = [];
   const restartAll = async () => {
-    for (const [i, old] of first.entries()) {
-      // Kill one instance of each service except mail, whose claimed events would wait for its
-      // lease to expire.
-      if (i % 3 === 1 && old.name !== "mail") old.child.kill("SIGKILL");
+    for (const old of first.filter(({ fate }) => fate !== "stay")) {
+      if (old.fate === "kill") old.child.kill("SIGKILL");
       else await stop(old);
       if (!state.isOpen) return;
       second.push(start(old.name, endpoint));
@@ -107,5 +117,5 @@ test("loses no order, stock, mail or price change during a rolling restart", {
   const customer = start("customer", endpoint, "1");
   await customer.ended;
   expect(customer.output).toContain("320 cents");
-  await Promise.all(second.map(stop));
+  await Promise.all([...first.filter(({ fate }) => fate === "stay"), ...second].map(stop));
 });

@@ -48,7 +48,7 @@ test("keeps waiting programs alive, even while the server is down", async () => 
   // Only a silent exit with status 0 is wrong. An in-flight write may legitimately fail.
   expect(bodies.filter((_, i) => children[i]?.exitCode === 0)).toEqual([]);
   expect(children[0]?.exitCode).toBeNull();
-}, 60_000);
+});
 
 test("keeps a consumer at pendingMax alive until an event is redelivered", async () => {
   await using portal = await Portal.start({ memory: true });
@@ -61,4 +61,4 @@ test("keeps a consumer at pendingMax alive until an event is redelivered", async
     await client.close()`,
   );
   expect(await once(child, "exit")).toEqual([0, null]);
-}, 60_000);
+});
