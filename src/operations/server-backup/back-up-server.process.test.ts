@@ -34,7 +34,7 @@ const databases = { "wal [1]*.db": "WAL", "deep/$plain": "DELETE" };
 const sql = (path: string, text: string) => String(execFileSync("sqlite3", [path, text])).trim();
 
 // Each test builds on the repository of the earlier ones.
-describe.skipIf(!hasBackupPrograms)("a server's backups", { timeout: 180_000 }, () => {
+describe.skipIf(!hasBackupPrograms)("a server's backups", () => {
   const world = new PlanWorld(systemClock);
   const store = world.store.client();
   const author = { store, by: "test", now: Date.now, events: { write: async () => {} } };
@@ -83,7 +83,7 @@ describe.skipIf(!hasBackupPrograms)("a server's backups", { timeout: 180_000 }, 
     world.worker({ name: "shop.mailer", dataOf: "shop" }, { stopped: true });
     world.put(keys.data("shop"), { agent: "one", identity: "one" });
     mkdirSync(join(data(), "deep"), { recursive: true });
-  }, 120_000);
+  });
 
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 

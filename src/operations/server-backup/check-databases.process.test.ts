@@ -31,7 +31,7 @@ async function verdict(run = runProgram): Promise<string> {
   return damaged.length > 0 ? "damaged" : unchecked.length > 0 ? "unchecked" : "sound";
 }
 
-describe.skipIf(!hasBackupPrograms)("the check of a database", { timeout: 120_000 }, () => {
+describe.skipIf(!hasBackupPrograms)("the check of a database", () => {
   test.each([
     ["newer syntax", "CREATE TABLE t(a) WITH FUTURE"],
     ["a value in an unknown format", "CREATE TABLE t(a, b AS (json(a)) NOT NULL)"],

@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { isLong } from "../../../test/support/length.ts";
 import { removeFolder } from "../../../test/support/remove-folder.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { patience } from "../../base/testing/patience.ts";
@@ -33,7 +34,7 @@ const sql = (path: string, text: string) => String(execFileSync("sqlite3", [path
 /** The two rows are far apart, and the sum of all rows stays 0. */
 const transfer = "UPDATE t SET n = n + iif(rowid = 1, 1, -1) WHERE rowid IN (1, 3000);";
 
-describe.skipIf(!hasPrograms)("copies of databases", { timeout: 120_000 }, () => {
+describe.skipIf(!hasPrograms)("copies of databases", () => {
   let folder: string;
   let store: MemoryStore;
   let agent: Agent;
@@ -103,7 +104,7 @@ describe.skipIf(!hasPrograms)("copies of databases", { timeout: 120_000 }, () =>
     "fail no write of an app whose journal mode is %s",
     async (mode) => {
       await startWriter(mode);
-      for (let round = 0; round < 3; round++) {
+      for (let round = 0; round < (isLong ? 3 : 1); round++) {
         const suspension = expect.stringMatching(/^shop was suspended .* journal_mode = WAL/);
         expect([[], mode === "WAL" ? [] : [suspension]]).toContainEqual(await copy());
         await expectProgress();

@@ -40,7 +40,7 @@ const digest = (bytes: Buffer) => createHash("sha256").update(bytes).digest("hex
 const failed = ["the dump of shop failed"];
 
 // The first test saves the only good dump, and the later ones must leave it as it is.
-describe.skipIf(!hasBackupPrograms)("an app's dumps", { timeout: 180_000 }, () => {
+describe.skipIf(!hasBackupPrograms)("an app's dumps", () => {
   const contents = randomBytes(12_000_000);
   let folder: string;
   let portal: Portal;
@@ -52,8 +52,7 @@ describe.skipIf(!hasBackupPrograms)("an app's dumps", { timeout: 180_000 }, () =
   const writer = { tags: ["id=one", "cluster=a"], warn: (text: string) => warnings.push(text) };
   const path = (name: string) => join(folder, name);
   const dumps = async () => listDumps(await repository.list());
-  const appears = (name: string) =>
-    vi.waitFor(() => expect(existsSync(path(name))).toBe(true), { timeout: 120_000 });
+  const appears = (name: string) => expect.poll(() => existsSync(path(name))).toBe(true);
 
   async function command(...words: string[]) {
     const { io, err } = testIo({ env: { PORTAL_ENDPOINTS: portal.endpoints.join() } });
@@ -89,7 +88,7 @@ describe.skipIf(!hasBackupPrograms)("an app's dumps", { timeout: 180_000 }, () =
     await command("worker", "create", "shop", "--", "sleep", "600");
     await command("worker", "set", "shop", dump);
     repository = new Repository(createTestRepository(folder));
-  }, 120_000);
+  });
 
   beforeEach(() => {
     warnings = [];

@@ -42,7 +42,7 @@ function startSite() {
         return { exitCode: undefined, output: "", errors: "" };
       },
     });
-    await expect.poll(locks, { timeout: 60_000 }).toHaveLength(1);
+    await expect.poll(locks).toHaveLength(1);
     child?.kill("SIGKILL");
     await ended;
   }
@@ -54,7 +54,7 @@ function startSite() {
   return { ...site, locks, open, leaveLock, tryToPrune };
 }
 
-describe.skipIf(!hasBackupPrograms)("a lock", { timeout: 120_000 }, () => {
+describe.skipIf(!hasBackupPrograms)("a lock", () => {
   test.skipIf(!hasNamespaces)("is removed early only by the server that took it", async () => {
     const { options, locks, open, leaveLock, tryToPrune } = startSite();
     await leaveLock(open("one"));

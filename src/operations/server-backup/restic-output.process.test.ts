@@ -25,7 +25,7 @@ async function startSite(script: string) {
   return site;
 }
 
-describe.skipIf(!hasBackupPrograms)("a backup", { timeout: 120_000 }, () => {
+describe.skipIf(!hasBackupPrograms)("a backup", () => {
   test("ignores stray lines before and after every result", async () => {
     const site = await startSite(
       `printf '${noise}'; printf '${noise}' >&2; "$@" && printf '${noise}'`,

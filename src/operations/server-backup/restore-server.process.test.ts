@@ -3,11 +3,11 @@
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { freePorts } from "../../../test/support/free-ports.mjs";
-import { runCommandLine } from "../../cli/cli.ts";
-import { testIo } from "../../cli/testing/test-io.ts";
+import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { portalScript } from "../../../test/support/servers.mjs";
 import type { Client } from "../../client/client.ts";
 import { Portal } from "../../portal.ts";
 import { keys, plannerElection } from "../../scheduler/shared/model/keys.ts";
@@ -26,17 +26,7 @@ import {
 import { serverFiles } from "./server-files.ts";
 import { createTestRepository } from "./testing/test-repository.ts";
 
-// The command line runs in this process, which needs no installed `portal`.
-vi.mock(import("../../io/process/run-program.ts"), async (load) => {
-  const { runProgram } = await load();
-  return {
-    async runProgram(command: readonly string[], options?: object) {
-      if (command[0] !== "portal") return runProgram(command, options);
-      const { io, out, err } = testIo();
-      return { exitCode: await runCommandLine(command.slice(1), io), output: out(), errors: err() };
-    },
-  };
-});
+ignoreStalls();
 
 const hasPrograms = ["restic", "setpriv"].every((name) => !spawnSync(name, ["--help"]).error);
 const fast = { "unsafe-no-fsync": "true" };
@@ -87,6 +77,8 @@ test.skipIf(!hasPrograms)(
     host.files.set("/etc/default/portal", `ETCD_DATA_DIR=${dataDir}`);
     for (const snapshot of await repository.list())
       await repository.download(snapshot, files.download);
+    vi.stubEnv("PATH", `${dirname(portalScript)}:${process.env.PATH}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
     await restoreStore(host, join(files.download, files.store));
     await using portal = await Portal.start({ dataDir, flags: fast });
     const { client } = portal;

@@ -12,6 +12,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
+import { isLong } from "../../../test/support/length.ts";
 import { systemTreeDisk } from "../../io/disk/tree-disk.ts";
 import { writeLedger } from "../../scheduler/shared/kept-data/link-ledger.ts";
 import { workersIn } from "./repository.ts";
@@ -37,7 +38,7 @@ function moveBehindLink(path: string, volume: string): void {
   symlinkSync(volume, path);
 }
 
-describe.skipIf(!hasBackupPrograms)("a backup", { timeout: 120_000 }, () => {
+describe.skipIf(!hasBackupPrograms)("a backup", () => {
   test("saves the data behind a link at every level, and no stray file as data", async () => {
     const site = startBackupSite();
     const { agentFolder, kept } = site.files;
@@ -51,6 +52,8 @@ describe.skipIf(!hasBackupPrograms)("a backup", { timeout: 120_000 }, () => {
     const levels = [agentFolder, join(kept, "shop/uploads"), kept];
     for (const [at, path] of levels.entries()) {
       moveBehindLink(path, join(site.folder, `volume [${at}]*`));
+      // The last round has all the links.
+      if (!isLong && path !== levels.at(-1)) continue;
       await site.backUp();
       expect(contentsOf(await site.download("shop"))).toEqual({
         "shop.db+/shop.db": "order",

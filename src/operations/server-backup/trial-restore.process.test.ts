@@ -24,7 +24,7 @@ async function startSite() {
   return { ...site, database };
 }
 
-describe.skipIf(!hasBackupPrograms)("a trial restore", { timeout: 120_000 }, () => {
+describe.skipIf(!hasBackupPrograms)("a trial restore", () => {
   test("runs with the first backup, the first of an app and the first of a day", async () => {
     const site = await startSite();
     const hasTrial = async () => {

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { chmodSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { isLong } from "../../../test/support/length.ts";
 import { keys } from "../../scheduler/shared/model/keys.ts";
 import { MockS3, testKeys } from "../backup/s3/testing/mock-s3.ts";
 import { findCorruptFiles, removeCorruptFiles } from "./corrupt-files.ts";
@@ -34,20 +35,27 @@ function corrupt(path = ""): void {
   writeFileSync(path, readFileSync(path).fill(0, 60, 70));
 }
 
-describe.skipIf(!hasBackupPrograms)("the next backup", { timeout: 180_000 }, () => {
-  test.each([
+describe.skipIf(!hasBackupPrograms)("the next backup", () => {
+  const damages = [
     ["a lost pack of data", "data", 0, rmSync],
-    ["a lost pack of directories that the cache still has", "data", 1, rmSync],
-    ["a corrupt pack of data", "data", 0, corrupt],
     ["a corrupt pack of directories that the cache has intact", "data", 1, corrupt],
     ["a corrupt index", "index", 0, corrupt],
-  ])("repairs %s", async (_, type, at, damage) => {
-    const site = await startSite();
-    damage(site.filesOf(type)[at] as string);
-    await site.backUp();
-    expect(site.warnings[0]).toContain("are being repaired");
-    expect(await site.hasPhoto()).toBe(true);
-  });
+  ] as const;
+  // These are the other combinations of the same packs and kinds of damage.
+  const variations = [
+    ["a lost pack of directories that the cache still has", "data", 1, rmSync],
+    ["a corrupt pack of data", "data", 0, corrupt],
+  ] as const;
+  test.each([...damages, ...(isLong ? variations : [])])(
+    "repairs %s",
+    async (_, type, at, damage) => {
+      const site = await startSite();
+      damage(site.filesOf(type)[at] as string);
+      await site.backUp();
+      expect(site.warnings[0]).toContain("are being repaired");
+      expect(await site.hasPhoto()).toBe(true);
+    },
+  );
 
   test("removes a corrupt snapshot, which keeps restic from saving, and keeps its bytes", async () => {
     const site = await startSite();
@@ -121,7 +129,7 @@ describe.skipIf(!hasBackupPrograms)("the next backup", { timeout: 180_000 }, () 
   });
 });
 
-describe.skipIf(!hasBackupPrograms)("a download", { timeout: 120_000 }, () => {
+describe.skipIf(!hasBackupPrograms)("a download", () => {
   test("gives up on a lost pack without waiting for restic's retries", async () => {
     const site = await startSite();
     rmSync(site.filesOf("data")[0] as string);

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { isLong } from "../../../test/support/length.ts";
 import { removeFolder } from "../../../test/support/remove-folder.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { patience } from "../../base/testing/patience.ts";
@@ -48,8 +49,9 @@ afterEach(async () => {
   await removeFolder(dataFolder);
 });
 
-test("hundreds of jobs leak no file descriptors, sockets or directories", async () => {
-  const rounds = 8;
+test("many jobs leak no file descriptors, sockets or directories", async () => {
+  // The agent keeps the directories of 100 jobs, which five rounds exceed.
+  const rounds = isLong ? 8 : 5;
   let openAtFirst = 0;
   for (let round = 0; round < rounds; round++) {
     const slots = Array.from({ length: 25 }, (_, index) => String(round * 25 + index));

@@ -24,6 +24,7 @@ export function createTestRepository(folder: string): RepositoryOptions {
   writeFileSync(join(location, "config"), Buffer.from(config, "base64"));
   const id = createHash("sha256").update(keyFile).digest("hex");
   writeFileSync(join(location, "keys", id), keyFile);
-  const variables = { RESTIC_REPOSITORY: location };
+  // Garbage collection takes a quarter of the CPU time of a short backup or check.
+  const variables = { RESTIC_REPOSITORY: location, GOGC: "off" };
   return { location, variables, key: "key", cacheFolder: join(folder, "cache") };
 }

@@ -5,6 +5,7 @@ import { createServer, get, type Server } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { freePorts } from "../../../../test/support/free-ports.mjs";
 import { createLogger } from "../../../base/log/logger.ts";
@@ -119,7 +120,7 @@ describe.skipIf(process.platform === "win32")("the forwarder", () => {
       const answers = new Set();
       let isDone = false;
       const load = async () => {
-        while (!isDone) answers.add(await ask());
+        for (; !isDone; await sleep(5)) answers.add(await ask());
       };
       const loading = load();
       const retired: number[] = [];

@@ -47,6 +47,8 @@ afterEach(async () => {
   fs.rmSync(root, { recursive: true, force: true });
 });
 
+/** A view parses the whole state. */
+const slowly = { interval: 100 };
 const view = async (name = "web") =>
   workerView(await readClusterState(author.store), name, Date.now());
 const read = (path: string) => fs.readFileSync(join(root, path), "utf8");
@@ -61,7 +63,7 @@ async function deploy(shell: string, more: Partial<TestSpec> = {}): Promise<void
 }
 
 const settled = (generation: number, state = "succeeded") =>
-  expect.poll(view).toMatchObject({ status: "running", deployment: { generation, state } });
+  expect.poll(view, slowly).toMatchObject({ status: "running", deployment: { generation, state } });
 
 describe.skipIf(process.platform === "win32")("kept data", () => {
   const countStarts = "echo start >> orders.txt; exec sleep 1000";
@@ -80,23 +82,23 @@ describe.skipIf(process.platform === "win32")("kept data", () => {
     unmount();
     await startAgent();
     await expect.poll(problems).toContain("(orders.txt, uploads) is missing");
-    await expect.poll(view).toMatchObject({ instances: [{ pid, ready: true }] });
+    await expect.poll(view, slowly).toMatchObject({ instances: [{ pid, ready: true }] });
 
     process.kill(pid, "SIGKILL");
     const blocked = { instances: [{ phase: "starting", isBlocked: true }] };
-    await expect.poll(view).toMatchObject(blocked);
+    await expect.poll(view, slowly).toMatchObject(blocked);
     await deploy("touch $1/ran", { name: "job", kind: "job", dataOf: "web", keep: [] });
     await expect
       .poll(async () => JSON.stringify(await view("job")))
       .toMatch(/"job\/0: Cannot start: .*is missing/);
     await agent.end("stop-workers");
     await startAgent();
-    await expect.poll(view).toMatchObject(blocked);
+    await expect.poll(view, slowly).toMatchObject(blocked);
     expect(fs.readdirSync(join(root, "agent/kept"))).toEqual([]);
     expect(fs.existsSync(join(root, "ran"))).toBe(false);
 
     fs.renameSync(join(root, "volume"), join(root, "agent/kept"));
-    await expect.poll(view).toMatchObject({ status: "running", problems: [] });
+    await expect.poll(view, slowly).toMatchObject({ status: "running", problems: [] });
     await expect.poll(() => read(orders)).toBe("start\nstart\n");
   });
 
@@ -106,7 +108,7 @@ describe.skipIf(process.platform === "win32")("kept data", () => {
     const [{ pid } = {}] = (await view())?.instances ?? [];
     unmount();
     await deploy("exec sleep 1000");
-    await expect.poll(view).toMatchObject({
+    await expect.poll(view, slowly).toMatchObject({
       deployment: { state: "rolled-back", message: expect.stringContaining("is missing") },
       instances: [{ pid }],
     });

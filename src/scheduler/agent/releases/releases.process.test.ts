@@ -64,6 +64,8 @@ const script = (version: string) => `#!/bin/sh\necho ${version}; touch ran && ex
 const code = (version: string) =>
   tarOf([{ path: "app/run", content: script(version), mode: 0o755 }]);
 const checksum = (archive: Buffer) => createHash("sha256").update(archive).digest("hex");
+/** A view parses the whole state. */
+const slowly = { interval: 100 };
 const view = async () => workerView(await readClusterState(author.store), "web", Date.now());
 const output = () => readFileSync(join(root, "agent/instances/web/0/log"), "utf8");
 const releases = () => readdirSync(join(root, "agent/releases/web"));
@@ -82,7 +84,7 @@ async function deploy(version: string, more: Partial<TestSpec> = {}): Promise<st
 }
 
 async function settled(generation: number, state = "succeeded") {
-  await expect.poll(view).toMatchObject({ ready: 1, deployment: { generation, state } });
+  await expect.poll(view, slowly).toMatchObject({ ready: 1, deployment: { generation, state } });
   return view();
 }
 
@@ -102,7 +104,7 @@ test("keeps two unused releases, adopts a running one, and removes all with the 
   writeTree(root, { "agent/staging/interrupted/archive": "" });
   await startAgent();
   await expect.poll(() => readdirSync(join(root, "agent/staging"))).toEqual([]);
-  await expect.poll(view).toMatchObject({ instances: [{ pid, release, ready: true }] });
+  await expect.poll(view, slowly).toMatchObject({ instances: [{ pid, release, ready: true }] });
   await deleteWorker(author, "web");
   await expect.poll(() => readdirSync(join(root, "agent/releases"))).toEqual([]);
 });
@@ -167,7 +169,7 @@ test.each([
   const { sha256 } = await storeArtifact(author.store, code("v1"));
   memory.commit([], [{ put: keys.artifactChunk(sha256, 0), value: code("v2") }]);
   await apply({ kind, artifact: { sha256 } });
-  await expect.poll(view).toMatchObject(expected);
+  await expect.poll(view, slowly).toMatchObject(expected);
 });
 
 test.runIf(process.getuid?.() === 0)("another user can run and write its release", async () => {
@@ -182,7 +184,7 @@ test("a package.json above the agent's directory does not apply to a release", a
   const { sha256 } = await storeArtifact(author.store, archive);
   const run = { command: [process.execPath, "a.js"] };
   await apply({ kind: "job", artifact: { sha256 }, run, restart: { policy: "never" } });
-  await expect.poll(view).toMatchObject({ runs: [{ exitCode: expect.any(Number) }] });
+  await expect.poll(view, slowly).toMatchObject({ runs: [{ exitCode: expect.any(Number) }] });
   expect(await view()).toMatchObject({ runs: [{ exitCode: 0 }] });
 });
 

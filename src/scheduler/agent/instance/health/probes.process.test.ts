@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { patienceMs } from "../../../../base/testing/patience.ts";
 import { systemNetwork } from "../../../../io/net/network.ts";
 import { systemProcesses } from "../../../../io/process/processes.ts";
 import { systemClock } from "../../../../io/time/clock.ts";
@@ -50,16 +51,16 @@ afterAll(async () => {
 
 test("an HTTP probe passes for statuses 200 to 399 and closes its connection", async () => {
   const url = `http://127.0.0.1:${webPort}`;
-  expect(await runProbe({ http: `${url}/204` }, 10_000)).toBeUndefined();
-  expect(await runProbe({ http: `${url}/302` }, 10_000)).toBeUndefined();
-  expect(await runProbe({ http: `${url}/503` }, 10_000)).toBe(
+  expect(await runProbe({ http: `${url}/204` }, patienceMs)).toBeUndefined();
+  expect(await runProbe({ http: `${url}/302` }, patienceMs)).toBeUndefined();
+  expect(await runProbe({ http: `${url}/503` }, patienceMs)).toBe(
     `${url}/503 returned status 503: "body"`,
   );
   expect(await runProbe({ http: `http://127.0.0.1:${silentPort}/` }, 100)).toBe(
     "no response within 100 ms",
   );
-  expect(await runProbe({ http: "http://127.0.0.1:1/" }, 10_000)).toContain("ECONNREFUSED");
-  expect(await runProbe({ http: "ftp://127.0.0.1/" }, 10_000)).toContain(
+  expect(await runProbe({ http: "http://127.0.0.1:1/" }, patienceMs)).toContain("ECONNREFUSED");
+  expect(await runProbe({ http: "ftp://127.0.0.1/" }, patienceMs)).toContain(
     "is not an http or https URL",
   );
   await expect
@@ -68,7 +69,7 @@ test("an HTTP probe passes for statuses 200 to 399 and closes its connection", a
 });
 
 test("a client error on / names the setting and the flag for another path", async () => {
-  const problem = await runProbe({ http: `http://127.0.0.1:${webPort}/` }, 10_000);
+  const problem = await runProbe({ http: `http://127.0.0.1:${webPort}/` }, patienceMs);
   expect(problem).toContain("`check` in portal.yaml, or with --check PATH");
 });
 
@@ -76,15 +77,17 @@ test("an HTTP probe sends its headers and demands its status", async () => {
   const http = `http://127.0.0.1:${webPort}/302`;
   const sent = new Promise((resolve) => web.once("request", ({ headers }) => resolve(headers)));
   const headers = { host: "shop.test", "X-Forwarded-Proto": "https" };
-  expect(await runProbe({ http, headers, status: 200 }, 10_000)).toContain("302 instead of 200");
+  expect(await runProbe({ http, headers, status: 200 }, patienceMs)).toContain(
+    "302 instead of 200",
+  );
   expect(await sent).toMatchObject({ host: "shop.test", "x-forwarded-proto": "https" });
-  expect(await runProbe({ http, status: 302 }, 10_000)).toBeUndefined();
+  expect(await runProbe({ http, status: 302 }, patienceMs)).toBeUndefined();
 });
 
 test("a TCP probe passes if the port accepts a connection", async () => {
-  expect(await runProbe({ tcp: `127.0.0.1:${silentPort}` }, 10_000)).toBeUndefined();
-  expect(await runProbe({ tcp: "127.0.0.1:1" }, 10_000)).toMatch(/ECONNREFUSED.*on \$PORT/);
-  expect(await runProbe({ tcp: "nowhere" }, 10_000)).toBe('"nowhere" is not host:port');
+  expect(await runProbe({ tcp: `127.0.0.1:${silentPort}` }, patienceMs)).toBeUndefined();
+  expect(await runProbe({ tcp: "127.0.0.1:1" }, patienceMs)).toMatch(/ECONNREFUSED.*on \$PORT/);
+  expect(await runProbe({ tcp: "nowhere" }, patienceMs)).toBe('"nowhere" is not host:port');
 });
 
 test.runIf(process.platform === "linux")(
@@ -101,7 +104,7 @@ test.runIf(process.platform === "linux")(
         { pids: async () => [pid], redact: (text) => text },
       );
       now.mockRestore();
-      return probe({ http: "/" }, 30_000);
+      return probe({ http: "/" }, patienceMs);
     };
     expect(await probeOf(sleeper.pid)).toBe(
       "the program is running but has not opened any TCP port, and nothing listens on $PORT at 127.0.0.1:1",
@@ -117,30 +120,38 @@ test("a failed HTTP probe does not wait for a body that never ends", async () =>
   onTestFinished(() => void hanging.close());
   await once(hanging.listen(0, "127.0.0.1"), "listening");
   const http = `http://127.0.0.1:${(hanging.address() as AddressInfo).port}/`;
-  expect(await runProbe({ http }, 30_000)).toBe(`${http} returned status 500: "no database at"`);
+  expect(await runProbe({ http }, patienceMs)).toBe(
+    `${http} returned status 500: "no database at"`,
+  );
 });
 
 test("a gRPC probe passes if the server or service is serving", async () => {
   const address = `127.0.0.1:${grpc.port}`;
-  expect(await runProbe({ grpc: address, service: "" }, 10_000)).toBeUndefined();
-  expect(await runProbe({ grpc: address, service: "shop" }, 10_000)).toBe(
+  expect(await runProbe({ grpc: address, service: "" }, patienceMs)).toBeUndefined();
+  expect(await runProbe({ grpc: address, service: "shop" }, patienceMs)).toBe(
     `${address} returned NOT_SERVING`,
   );
-  expect(await runProbe({ grpc: address, service: "none" }, 10_000)).toContain("unknown service");
-  expect(await runProbe({ grpc: "127.0.0.1:1", service: "" }, 10_000)).toContain("ECONNREFUSED");
+  expect(await runProbe({ grpc: address, service: "none" }, patienceMs)).toContain(
+    "unknown service",
+  );
+  expect(await runProbe({ grpc: "127.0.0.1:1", service: "" }, patienceMs)).toContain(
+    "ECONNREFUSED",
+  );
 });
 
 test("a command probe runs in the instance's environment and passes on exit code 0", async () => {
   const say = (text: string) => ({ command: ["sh", "-c", text] });
-  expect(await runProbe(say('test "$WORD" = well'), 10_000)).toBeUndefined();
-  expect(await runProbe(say("echo no disk >&2; exit 2"), 10_000)).toBe("exited with 2: no disk");
+  expect(await runProbe(say('test "$WORD" = well'), patienceMs)).toBeUndefined();
+  expect(await runProbe(say("echo no disk >&2; exit 2"), patienceMs)).toBe(
+    "exited with 2: no disk",
+  );
   expect(await runProbe(say("sleep 60"), 100)).toBe("timed out after 100 ms");
-  expect(await runProbe({ command: ["no-such-program"] }, 10_000)).toContain("no program");
+  expect(await runProbe({ command: ["no-such-program"] }, patienceMs)).toContain("no program");
 });
 
 test("a half-closed connection distinguishes a live server from a frozen one", async () => {
   expect(
-    await runProbe({ tcp: `127.0.0.1:${webPort}`, awaitsClose: true }, 30_000),
+    await runProbe({ tcp: `127.0.0.1:${webPort}`, awaitsClose: true }, patienceMs),
   ).toBeUndefined();
   const frozen = createTcpServer({ allowHalfOpen: true }, (socket) => socket.unref());
   onTestFinished(() => void frozen.close());
