@@ -23,7 +23,7 @@ const answerOf = (outcome) => (outcome === "no reply: UND_ERR_SOCKET" ? withheld
  * The scenarios that CI compares. The others are compared before a release, and run on Portal alone
  * in test/cluster/starting-member.process.test.ts.
  */
-export const scenariosInCi = ["a join"];
+export const scenariosInCi = ["a join", "a takeover"];
 
 /** Defines one test for each of these scenarios. */
 export function compareScenarios(names) {
