@@ -26,7 +26,6 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const project = realpathSync(mkdtempSync(join(tmpdir(), "portal-package-")));
 const installed = join(project, "node_modules/portal-kv");
-const patienceMs = 180_000;
 /** The package's entry points, such as "portal-kv" and "portal-kv/worker". */
 const entries = Object.entries<{ types?: string; default?: string }>(manifest.exports)
   .filter(([, { default: file }]) => file !== undefined && existsSync(join(root, file)))
@@ -45,7 +44,7 @@ beforeAll(async () => {
     link(name, installed);
   link("@types/node", project);
   writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module" }));
-}, patienceMs);
+});
 afterAll(() => rm(project, { recursive: true, force: true }));
 
 function link(name: string, user: string): void {
@@ -145,10 +144,8 @@ test("the README's programs embed the store and watch a typed value from a secon
   await expect.poll(putAndRead).toMatch(/^checkout \{ on: true \}\n/);
 });
 
-test(
-  "JavaScript can load the package with import and with require",
-  async () => {
-    const program = `
+test("JavaScript can load the package with import and with require", async () => {
+  const program = `
     import { Client, NativeClient, Portal } from "portal-kv";
     const portal = await Portal.start({ memory: true, flags: { "listen-native-urls": "127.0.0.1:0" } });
     await portal.client.put("greeting", "hello");
@@ -158,30 +155,22 @@ test(
     await Promise.all([client.close(), native.close()]);
     await portal.close();
   `;
-    expect(await run(process.execPath, write("use.mjs", program))).toBe("hello hello\n");
+  expect(await run(process.execPath, write("use.mjs", program))).toBe("hello hello\n");
 
-    const names = JSON.stringify(entries);
-    const all = `for (const name of ${names}) console.log(name, Object.keys(require(name)).length > 0);`;
-    const lines = (await run(process.execPath, write("use.cjs", all))).trim().split("\n");
-    expect(lines).toEqual(entries.map((name) => `${name} ${!name.endsWith("/register")}`));
-  },
-  patienceMs,
-);
+  const names = JSON.stringify(entries);
+  const all = `for (const name of ${names}) console.log(name, Object.keys(require(name)).length > 0);`;
+  const lines = (await run(process.execPath, write("use.cjs", all))).trim().split("\n");
+  expect(lines).toEqual(entries.map((name) => `${name} ${!name.endsWith("/register")}`));
+});
 
-test(
-  "the portal command runs",
-  async () => {
-    const output = await run(process.execPath, join(installed, "bin/portal"), "version");
-    expect(output).toContain(manifest.version);
-  },
-  patienceMs,
-);
+test("the portal command runs", async () => {
+  const output = await run(process.execPath, join(installed, "bin/portal"), "version");
+  expect(output).toContain(manifest.version);
+});
 
-test(
-  "TypeScript resolves the types of every entry point without errors",
-  async () => {
-    const imports = entries.map((name, at) => `export * as entry${at} from "${name}";`);
-    const program = `
+test("TypeScript resolves the types of every entry point without errors", async () => {
+  const imports = entries.map((name, at) => `export * as entry${at} from "${name}";`);
+  const program = `
     import { Client, compare, op, Portal, prefix, type KeyValue } from "portal-kv";
     const portal: Portal = await Portal.start({ memory: true });
     const client = new Client({ endpoints: portal.endpoints });
@@ -193,26 +182,24 @@ test(
     // @ts-expect-error: the arguments are typed, not any
     await client.put(1, 2);
   `;
-    write("use.ts", `${imports.join("\n")}\n${program}`);
-    const compilerOptions = {
-      strict: true,
-      module: "nodenext",
-      target: "es2023",
-      types: ["node"],
-      noEmit: true,
-      skipLibCheck: false,
-    };
-    write("tsconfig.json", JSON.stringify({ compilerOptions, files: ["use.ts"] }));
-    const compiler = join(root, "node_modules/typescript/bin/tsc");
-    const output = await run(process.execPath, compiler, "--pretty", "false").catch(String);
-    // Ignore errors in the declarations of other packages.
-    const errors = output.split("\n").filter((line) => /error TS/.test(line));
-    const isOurs = (line: string) => /^(use\.ts|node_modules\/portal-kv\/dist)/.test(line);
-    expect(errors.filter(isOurs)).toEqual([]);
-    expect(errors.length > 0 || output === "").toBe(true);
-  },
-  patienceMs,
-);
+  write("use.ts", `${imports.join("\n")}\n${program}`);
+  const compilerOptions = {
+    strict: true,
+    module: "nodenext",
+    target: "es2023",
+    types: ["node"],
+    noEmit: true,
+    skipLibCheck: false,
+  };
+  write("tsconfig.json", JSON.stringify({ compilerOptions, files: ["use.ts"] }));
+  const compiler = join(root, "node_modules/typescript/bin/tsc");
+  const output = await run(process.execPath, compiler, "--pretty", "false").catch(String);
+  // Ignore errors in the declarations of other packages.
+  const errors = output.split("\n").filter((line) => /error TS/.test(line));
+  const isOurs = (line: string) => /^(use\.ts|node_modules\/portal-kv\/dist)/.test(line);
+  expect(errors.filter(isOurs)).toEqual([]);
+  expect(errors.length > 0 || output === "").toBe(true);
+});
 
 test("importing the client loads no server code, no other package and no TLS", async () => {
   const program = `
