@@ -4,6 +4,8 @@ import { commits } from "../../test/released/own-tests/commits.mjs";
 
 /** Tests that need Chromium, restic or loop devices are skipped without these packages. */
 const packages = "node test/interop/packages.mjs cli dashboard loop-disks server-backup";
+/** The exploratory scenarios take no seed, so they belong to the search. */
+const interop = "npm test -s -- --project='interop-release*' --exclude='**/*.exploratory.*'";
 
 /** @type {Record<string, string>} The shell command of each part. */
 export const releaseParts = {
@@ -14,7 +16,7 @@ export const releaseParts = {
       `${packages} && npm run -s test:released -- ${version}`,
     ]),
   ),
-  ...divide("interop", `${packages} && npm test -s -- --project='interop-release*'`, {
+  ...divide("interop", `${packages} && ${interop}`, {
     "etcd-common": ["test/interop/go-suites/common."],
     "etcd-e2e": ["test/interop/go-suites/e2e."],
     "etcd-robustness": ["test/interop/go-suites/robustness."],

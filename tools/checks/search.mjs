@@ -18,6 +18,8 @@ const parts = {
   properties: (seed) => `PORTAL_TEST_SEED=${seed} npm test -s -- --mode=random`,
   comparisons: (seed) =>
     `PORTAL_TEST_SEED=${seed} npm run -s test:interop -- interop/auth/ bbolt/ porcupine/ interop/property raft-random`,
+  // etcd's suite draws its own faults, and takes no seed.
+  robustness: () => "npm run -s test:interop -- robustness.exploratory.",
   "disk-soak": (seed) => `PORTAL_TEST_SEED=${seed} npm run -s soak:disks`,
   "memory-soak": (seed) => `PORTAL_TEST_SEED=${seed} npm run -s soak`,
   model: () => "npm run -s sim -- --model --deep",
@@ -41,6 +43,7 @@ const firstSeed = readInteger("--from", values.from, 0, 2 ** 31);
 say(`searching from seed ${firstSeed} for ${minutes} min`);
 
 const summary = [];
+const remaining = new Set(selected);
 for (const { name, seed, command } of steps()) {
   const logFile = join(resultsFolder, "search", `${seed}-${name}.log`);
   const outcome = await runLogged(command, { logFile, timeoutMs });
@@ -48,25 +51,21 @@ for (const { name, seed, command } of steps()) {
   if (outcome.state !== "passed") process.exitCode = 1;
   if (outcome.state === "interrupted") break;
   if (outcome.state === "failed") summary.push(`    The command was: ${command}`);
-  if (!hasRunTests(outcome)) delete parts[name];
+  // The model checker is exhaustive, so a second run would find nothing new.
+  if (name === "model" || !hasRunTests(outcome)) remaining.delete(name);
 }
 console.log(`\n${summary.join("\n")}`);
 
 /**
- * Yields the commands until the time is up. A command that does not depend on the seed runs once.
+ * Yields the commands until the time is up.
  * @returns {Generator<{ name: string, seed: number, command: string }>}
  */
 function* steps() {
-  const commands = new Set();
-  for (let seed = firstSeed, before = -1; before < commands.size; seed += seedsPerRound) {
-    before = commands.size;
-    for (const name of selected) {
+  for (let seed = firstSeed; remaining.size > 0; seed += seedsPerRound) {
+    for (const name of remaining) {
       const minutesLeft = minutes - performance.now() / 60_000;
       if (minutesLeft <= 0) return;
-      const command = parts[name]?.(seed, minutesLeft);
-      if (command === undefined || commands.has(command)) continue;
-      commands.add(command);
-      yield { name, seed, command };
+      yield { name, seed, command: parts[name](seed, minutesLeft) };
     }
   }
 }
