@@ -111,7 +111,7 @@ async function startMachine(): Promise<Machine> {
     folder: mkdtempSync(join(tmpdir(), "portal-agent-")),
     agents: [],
     workerPids: [],
-    async [Symbol.asyncDispose]() {
+    async [Symbol.asyncDispose](this: Machine) {
       for (const agent of this.agents) agent.kill("SIGKILL");
       for (const pid of this.workerPids) if (await isAlive(pid)) process.kill(-pid, "SIGKILL");
       await this.client.close();

@@ -10,7 +10,7 @@ import { patienceMs } from "../../src/base/testing/patience.ts";
 import { connect } from "../support/etcd-client.mjs";
 import { freePorts } from "../support/free-ports.mjs";
 import { isLong } from "../support/length.ts";
-import { bundleScript, type Server, spawnServer } from "../support/servers.mjs";
+import { mainScript, type Server, spawnServer } from "../support/servers.mjs";
 
 const noSpace = { details: "etcdserver: mvcc: database space exceeded" };
 const patience = { timeout: patienceMs, interval: 100 };
@@ -133,7 +133,7 @@ async function setUp(size: string, skip: () => never) {
     const server = spawnServer({
       name: "portal",
       command: [
-        ...[process.execPath, bundleScript, "server"],
+        ...[process.execPath, mainScript, "server"],
         ...["--data-dir", join(root, "data"), "--bcrypt-cost", "4", "--listen-native-urls", ""],
         ...["--listen-client-urls", url, "--advertise-client-urls", url],
         ...["--listen-peer-urls", peerUrl, ...extra],

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { Client } from "../../src/client/client.ts";
 import { freePorts } from "../support/free-ports.mjs";
-import { bundleScript } from "../support/servers.mjs";
+import { mainScript } from "../support/servers.mjs";
 
 const polling = { interval: 100 };
 const maxDescriptors = 256;
@@ -65,7 +65,7 @@ describe.skipIf(process.platform !== "linux")("with a low file descriptor limit"
 
 function start(args: readonly string[], redirection: string, cwd: string) {
   const script = `ulimit -n ${maxDescriptors}; exec "$@" ${redirection}`;
-  const child = spawn("sh", ["-c", script, "sh", process.execPath, bundleScript, ...args], { cwd });
+  const child = spawn("sh", ["-c", script, "sh", process.execPath, mainScript, ...args], { cwd });
   child.stdout.destroy();
   child.stderr.destroy();
   const ended = once(child, "exit").then(([status]) => `${args[0]} exited with ${status}`);

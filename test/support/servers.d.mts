@@ -50,7 +50,6 @@ export class ServerStartError extends Error {
 /** Path of the bin/portal launcher. */
 export const portalScript: string;
 export const mainScript: string;
-export const bundleScript: string;
 export function startPortal(options?: ServerOptions): Promise<Server>;
 export function startEtcd(options: ServerOptions & { readonly binary: string }): Promise<Server>;
 export function spawnServer(options: ServerOptions & { readonly name: string }): Server;

@@ -15,8 +15,6 @@ const root = join(dirname(fileURLToPath(import.meta.url)), "../..");
 /** Path of the launcher. It execs the server, so the child's pid is the server's pid. */
 export const portalScript = join(root, "bin/portal");
 export const mainScript = join(root, "dist/src/main.js");
-/** Path of the bundled program, which starts in half of the CPU time that `mainScript` takes. */
-export const bundleScript = join(root, "bin/portal.cjs");
 const isTest = process.env.VITEST !== undefined;
 /** Benchmarks time the start, so they poll often. */
 const readyPollMs = isTest ? 50 : 5;
@@ -35,7 +33,7 @@ export function startPortal(options = {}) {
   const command = [
     options.node ?? process.execPath,
     ...(options.nodeFlags ?? []),
-    isTest ? bundleScript : mainScript,
+    mainScript,
     "server",
   ];
   return startServer("portal", options.command ?? command, options);

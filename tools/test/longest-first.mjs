@@ -35,6 +35,7 @@ const bufferTests = [
  */
 export const longTests = [
   "test/cluster/disasters.",
+  "test/cluster/agent.",
   "test/interop/mixed/",
   "test/interop/members/",
   "test/interop/porcupine/",
