@@ -114,7 +114,7 @@ test.each(isLong ? checks : checks.slice(0, 1))(
   },
 );
 
-test.runIf(isLong)("identical members raise no alarm during writes and compactions", async () => {
+test("identical members raise no alarm during writes and compactions", async () => {
   const args = ["--corrupt-check-time=100ms", "--compact-hash-check-time=100ms"];
   const { cluster } = await start(args);
   const [a, b] = cluster.members as [Member, Member];

@@ -99,22 +99,19 @@ test.for(isLong ? ["the same disk", "another disk"] : ["the same disk"])(
   },
 );
 
-test.runIf(isLong)(
-  "many long keys do not make a mostly free disk count as full",
-  async ({ skip }) => {
-    const { start, call } = await setUp("20m", skip);
-    await start();
-    // The keys total 16 MB, but the database shares their prefix and takes about 3 MB.
-    for (let count = 0; count < 80_000; count += 100) {
-      const success = Array.from({ length: 100 }, (_, at) => {
-        const value = { key: Buffer.from(String(count + at).padStart(200, "0")) };
-        return { request: { $case: "requestPut", value } };
-      });
-      // A burst may be refused until it has been flushed.
-      await expect.poll(() => call("txn", { success }), patience).toBeDefined();
-    }
-  },
-);
+test("many long keys do not make a mostly free disk count as full", async ({ skip }) => {
+  const { start, call } = await setUp("20m", skip);
+  await start();
+  // The keys total 16 MB, but the database shares their prefix and takes about 3 MB.
+  for (let count = 0; count < 80_000; count += 100) {
+    const success = Array.from({ length: 100 }, (_, at) => {
+      const value = { key: Buffer.from(String(count + at).padStart(200, "0")) };
+      return { request: { $case: "requestPut", value } };
+    });
+    // A burst may be refused until it has been flushed.
+    await expect.poll(() => call("txn", { success }), patience).toBeDefined();
+  }
+});
 
 async function setUp(size: string, skip: () => never) {
   const root = mkdtempSync(join(tmpdir(), "portal-full-"));

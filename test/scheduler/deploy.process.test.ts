@@ -66,7 +66,7 @@ function startLoad(port: number) {
   const pools = [new Agent({ keepAlive: true }), new Agent({ keepAlive: true })];
   let isStopped = false;
   const clients = [...pools, false as const].map(async (agent) => {
-    for (; !isStopped; await sleep(100)) answers.add(await ask(port, agent));
+    for (; !isStopped; await sleep(20)) answers.add(await ask(port, agent));
   });
   return {
     answers,
