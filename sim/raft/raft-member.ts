@@ -16,7 +16,6 @@ import {
 } from "../../src/store/raft/message.ts";
 import { RawNode } from "../../src/store/raft/raw-node.ts";
 import { type Entry, EntryType, type HardState } from "../../src/store/raft/types.ts";
-import { ConfChange, ConfChangeV2 } from "../../src/wire/generated/raft.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import { ProcessLife } from "../world/process-life.ts";
 
@@ -285,9 +284,14 @@ export class RaftMember {
   }
 
   protected applyConfChange(entry: Entry): void {
-    const codec = entry.type === EntryType.confChange ? ConfChange : ConfChangeV2;
-    const change = codec.decode(entry.data);
-    this.confState = this.node.applyConfChange(change as ConfChange);
+    const change = decodeMembershipChange(entry.type, entry.data);
+    const voters = new Set(this.node.confState.voters);
+    for (const { kind, id } of change.changes) {
+      if (kind === "addVoter") voters.add(id);
+      else if (kind !== "update") voters.delete(id);
+    }
+    // A delayed proposal can remove the last voter. A real member's state machine refuses that too.
+    if (voters.size > 0) this.confState = this.node.applyConfChange(change);
   }
 
   protected makeSnapshot(): Snapshot {

@@ -21,3 +21,10 @@ it.each([
   }
   for (const [name, count] of Object.entries(total)) expect(count, name).toBeGreaterThan(maxSeeds);
 });
+
+it.each([
+  ["a delayed proposal would remove the last voter", 700_002_148],
+  ["a removed member keeps campaigning without PreVote", 700_003_312],
+])("continues when %s", (_, seed) => {
+  expect(runRaftSeed(seed).violation).toBeUndefined();
+});

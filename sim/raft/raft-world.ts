@@ -257,11 +257,24 @@ class RaftWorld implements RaftMemberWorld {
     this.members.set(id, member);
     this.network.attach(id, (message) => {
       if (this.#recipients.get(message)?.isOver) return;
+      if (this.#isHealed && this.#isDisruptiveVote(message)) return;
       if (member.isRunning)
         this.eventLog.note(member.name, () => describeMessage(message, "arrived"));
       member.receive(message);
     });
     return member;
+  }
+
+  /**
+   * Without PreVote, a removed member can keep raising the term. A real transport rejects its messages
+   * once the recipient has applied the removal. Here they arrive during the faults, to test safety.
+   */
+  #isDisruptiveVote({ type, from, to }: Message): boolean {
+    if (this.#common.preVote || type !== MessageType.vote) return false;
+    const [sender, recipient] = [this.members.get(from), this.members.get(to)];
+    if (!sender || !recipient || recipient.appliedIndex <= sender.appliedIndex) return false;
+    const { voters, votersOutgoing, learners } = recipient.confState;
+    return ![...voters, ...votersOutgoing, ...learners].includes(from);
   }
 
   /** Checks log matching against the entries in an append message. */
