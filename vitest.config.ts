@@ -11,6 +11,7 @@ import { parseCLI } from "vitest/node";
 import { patience } from "./src/base/testing/patience.ts";
 import { isWindows, withSlashes } from "./tools/platform.mjs";
 import { fail, root } from "./tools/support.mjs";
+import { startBusyLoops } from "./tools/test/busy-loops.mjs";
 import { findSelectionError } from "./tools/test/check-selection.mjs";
 import { isForRelease, isolationOf, isTestFile, suites } from "./tools/test/kinds.mjs";
 import { LongestFirst } from "./tools/test/longest-first.mjs";
@@ -124,6 +125,7 @@ export default defineConfig(async ({ mode }) => {
     files: files.map((path: string) => withSlashes(join(root, path))),
   });
   if (error) fail(error);
+  startBusyLoops();
   return {
     test: {
       projects,

@@ -130,6 +130,10 @@ function readOptions() {
     },
   });
   for (const name of ["seed", "from"] as const) checkInteger(`--${name}`, values[name]);
+  const selectors = ["--seed", ...Object.values(simulations).flatMap(({ flags }) => flags)];
+  const rival = selectors.find((flag) => values[flag.slice(2) as keyof typeof values]);
+  if (values.only !== undefined && rival)
+    throw new Error(`--only cannot be combined with ${rival}`);
   const from = values.from ?? checkInteger("PORTAL_TEST_SEED", process.env.PORTAL_TEST_SEED);
   return {
     ...values,
@@ -173,7 +177,7 @@ async function main(): Promise<number> {
     return (await replaySeed(kind, Number(values.seed), values.full)) ? 0 : 1;
   const parts = plan(kind, values);
   if (parts.length === 0) {
-    print(usage);
+    print(`No seeds are selected.\n\n${usage}`);
     return 2;
   }
   let passed = 0;
@@ -190,7 +194,6 @@ async function main(): Promise<number> {
 
 function kindOf(values: Options): Kind {
   const { raft, repair, scheduler, client, view, slow, data, sweep } = values;
-  if (values.only?.[0]) return values.only[0];
   if (sweep) return "sweep";
   if (data) return "data";
   if (raft) return repair ? "raftRepair" : "raft";

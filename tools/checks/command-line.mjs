@@ -9,6 +9,11 @@ export const resultsFolder = join(
   "portal-tests",
 );
 
+/** @returns {string} A name for the files of one attempt. Later attempts sort after earlier ones. */
+export function uniqueName() {
+  return `${new Date().toISOString().replace(/\D/g, "")}-${process.pid}`;
+}
+
 /**
  * Reads the options and a selection of `names`, which defaults to all of them. Exits after an error
  * or after `--help`.

@@ -1,12 +1,16 @@
 // Records the outcome of each part of the release check for a commit, outside the repository.
 //
 // An outcome counts for a commit only if the checkout is exactly that commit before and after the
-// part, and no variable changes the tests. Each part has its own file, which is replaced atomically.
+// part, and no variable changes the tests. Each attempt has its own record and log, so no later or
+// concurrent run can erase a failure.
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { uniqueName } from "./command-line.mjs";
 
 /** @typedef {import("./run-logged.mjs").Outcome & { earlierFailures?: number }} Outcome */
+
+const testVariable = /^PORTAL_(TEST|SKIP|SIM|FUZZ|INTEROP|ADAPTER)_|(^|_)(RUNS|SEEDS)$/;
 
 export class ReleaseResults {
   #checkout;
@@ -26,23 +30,26 @@ export class ReleaseResults {
   findDeviation() {
     if (this.#commit === undefined) return "Git cannot read the checkout's commit";
     if (this.#git("rev-parse", "HEAD") !== this.#commit) return "the commit has changed";
-    if (this.#git("status", "--porcelain", "--untracked-files=normal") !== "")
-      return "the checkout has uncommitted changes";
-    const variable = Object.keys(this.#env).find((name) =>
-      /^PORTAL_(TEST|SKIP|SIM|FUZZ)_/.test(name),
-    );
+    const changes = this.#git("status", "--porcelain", "--untracked-files=normal");
+    if (changes !== "") return `the checkout has uncommitted changes (${changes?.split("\n")[0]})`;
+    const variable = Object.keys(this.#env).find((name) => testVariable.test(name));
     return variable && `${variable} is set`;
   }
 
-  /** @type {(name: string) => Outcome | undefined} */
+  /**
+   * Returns the last attempt that has passed or shown a failure.
+   * @type {(name: string) => Outcome | undefined}
+   */
   read(name) {
     if (this.findDeviation()) return undefined;
-    try {
-      return JSON.parse(readFileSync(join(this.#folder, this.#commit, `${name}.json`), "utf8"));
-    } catch {
-      // A part whose record is missing or damaged runs again.
-      return undefined;
-    }
+    const attempts = readAttempts(join(this.#folder, this.#commit, name));
+    const last = attempts.pop();
+    return (
+      last && {
+        ...last,
+        earlierFailures: attempts.filter(({ state }) => state !== "passed").length,
+      }
+    );
   }
 
   /**
@@ -50,24 +57,47 @@ export class ReleaseResults {
    * @type {(name: string, run: (logFile: string) => Promise<Outcome>) => Promise<Outcome>}
    */
   async record(name, run) {
-    if (this.findDeviation()) return run(join(this.#folder, "unrecorded", `${name}.log`));
-    const folder = join(this.#folder, this.#commit);
+    const isClean = this.findDeviation() === undefined;
+    const folder = join(this.#folder, isClean ? this.#commit : "unrecorded", name);
+    const outcome = await run(join(folder, `${uniqueName()}.log`));
+    const showsNothing = outcome.state === "interrupted" && outcome.failures.length === 0;
+    if (!isClean || showsNothing || this.findDeviation()) return outcome;
     mkdirSync(folder, { recursive: true });
-    const earlier = this.read(name);
-    // The output of a failure is kept when the part runs again.
-    const earlierFailures = (earlier?.earlierFailures ?? 0) + (earlier?.state === "failed" ? 1 : 0);
-    const logFile = join(folder, `${name}.${earlierFailures + 1}.log`);
-    const outcome = { ...(await run(logFile)), earlierFailures };
-    if (this.findDeviation()) return outcome;
-    const file = join(folder, `${name}.json`);
-    writeFileSync(`${file}.${process.pid}`, JSON.stringify(outcome));
-    renameSync(`${file}.${process.pid}`, file);
-    return outcome;
+    writeFileSync(join(folder, `${uniqueName()}.json`), JSON.stringify(outcome));
+    return { ...outcome, earlierFailures: this.read(name)?.earlierFailures };
   }
 
   /** @type {(...words: string[]) => string | undefined} */
   #git(...words) {
     const { status, stdout } = spawnSync("git", words, { cwd: this.#checkout, encoding: "utf8" });
     return status === 0 ? stdout.trim() : undefined;
+  }
+}
+
+/** @type {(folder: string) => Outcome[]} */
+function readAttempts(folder) {
+  const names = existsSync(folder) ? readdirSync(folder).sort() : [];
+  return names
+    .filter((name) => name.endsWith(".json"))
+    .map((name) => readAttempt(join(folder, name)));
+}
+
+/**
+ * A damaged record counts as a failure, so that its part runs again.
+ * @type {(file: string) => Outcome}
+ */
+function readAttempt(file) {
+  const damaged = {
+    state: "failed",
+    durationMs: 0,
+    totals: "",
+    failures: ["The record is damaged."],
+    logFile: file,
+  };
+  try {
+    const outcome = JSON.parse(readFileSync(file, "utf8"));
+    return Object.keys(damaged).every((field) => field in outcome) ? outcome : damaged;
+  } catch {
+    return damaged;
   }
 }

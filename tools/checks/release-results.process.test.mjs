@@ -15,8 +15,8 @@ const edit = () => writeFileSync(join(checkout, "new"), "");
 const revert = () => rmSync(join(checkout, "new"));
 const open = (env = {}) => new ReleaseResults({ checkout, folder: `${checkout}-results`, env });
 const part = (state, meanwhile) => async (logFile) => {
-  meanwhile?.();
-  return { state, logFile };
+  await meanwhile?.();
+  return { state, logFile, durationMs: 1, totals: "", failures: [] };
 };
 
 beforeEach(() => {
@@ -39,6 +39,24 @@ test("a part that passes later keeps the count and the output of its failures", 
   expect(open().read("a")).toMatchObject({ state: "passed", earlierFailures: 1 });
   expect(open().read("a").logFile).not.toBe(failure.logFile);
 });
+
+test("a concurrent run does not erase a failure, nor an interrupted one a pass", async () => {
+  await open().record(
+    "a",
+    part("passed", () => open().record("a", part("failed"))),
+  );
+  await open().record("a", part("interrupted"));
+  expect(open().read("a")).toMatchObject({ state: "passed", earlierFailures: 1 });
+});
+
+test.each(["", "null", '{"state":"passed"}'])(
+  "the damaged record %j is not a pass",
+  async (text) => {
+    const { logFile } = await open().record("a", part("passed"));
+    writeFileSync(join(logFile, "../9.json"), text);
+    expect(open().read("a").state).toBe("failed");
+  },
+);
 
 test("a result does not count if the checkout differs before or after the part", async () => {
   await open().record("edited", part("passed", edit));

@@ -2,10 +2,9 @@
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Worker } from "node:worker_threads";
 import { ensureBuilt } from "../build.mjs";
 import { requireNode, say } from "../support.mjs";
-import { readInteger, resultsFolder } from "./command-line.mjs";
+import { readInteger, resultsFolder, uniqueName } from "./command-line.mjs";
 import { describeOutcome, hasRunTests, runLogged } from "./run-logged.mjs";
 
 const usage = `Usage: npm run test:repeat -- [--times N] [--loops N] [ARGUMENTS OF npm test ...]
@@ -30,16 +29,14 @@ const ownIndexes = tokens
   .filter(({ name }) => Object.hasOwn(options, name))
   .flatMap(({ index, inlineValue }) => (inlineValue ? [index] : [index, index + 1]));
 const words = process.argv.slice(2).filter((_, index) => !ownIndexes.includes(index));
-const command = ["npm test -s --", ...words.map(quote)].join(" ");
+const command = [`PORTAL_TEST_LOOPS=${loops} npm test -s --`, ...words.map(quote)].join(" ");
 
 requireNode();
 ensureBuilt();
-// Unlike processes, threads cannot outlive this process, however it ends.
-for (let loop = 0; loop < loops; loop++) new Worker("for (;;);", { eval: true }).unref();
 
 const outcomes = [];
 while (outcomes.length < times) {
-  const logFile = join(resultsFolder, "repeat", `${process.pid}-${outcomes.length + 1}.log`);
+  const logFile = join(resultsFolder, "repeat", `${uniqueName()}.log`);
   const outcome = await runLogged(command, { logFile, timeoutMs });
   outcomes.push(outcome);
   if (outcome.state === "interrupted" || !hasRunTests(outcome)) break;
@@ -48,7 +45,7 @@ console.log();
 for (const [at, outcome] of outcomes.entries())
   console.log(describeOutcome(`run ${at + 1}`, outcome));
 const passes = outcomes.filter(({ state }) => state === "passed").length;
-say(`${passes} of ${times} runs passed beside ${loops} busy loops`);
+say(`${passes} of ${outcomes.length} runs passed beside ${loops} busy loops`);
 process.exitCode = passes === times ? 0 : 1;
 
 /** @type {(word: string) => string} */

@@ -1,5 +1,5 @@
 // Runs one shell command of a long check, with a time limit and a log file. The command has its own
-// process group, which is stopped if the limit passes or this process is interrupted.
+// process group, which is stopped when the command exits, the limit passes or this process ends.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, writeSync } from "node:fs";
@@ -18,6 +18,8 @@ import { formatDuration, root } from "../support.mjs";
 const interruptions = ["SIGINT", "SIGTERM", "SIGHUP"];
 /** A test run needs a moment to remove its processes and mounts. */
 const graceMs = 60_000;
+/** The pipe on descriptor 3 closes even if this process is killed. */
+const stopWithParent = "(cat <&3; kill -TERM 0) >/dev/null 2>&1 & exec 3<&-";
 
 /**
  * @param {string} command
@@ -33,14 +35,18 @@ export async function runLogged(command, { logFile, timeoutMs }) {
   };
   write(`\n==== ${command}\n`);
   const startedMs = performance.now();
-  const child = spawn(command, {
+  const child = spawn(`${stopWithParent}\n${command}`, {
     cwd: root,
     env: { ...process.env, CI: "true", NO_COLOR: "1", npm_config_update_notifier: "false" },
-    stdio: ["ignore", "pipe", "pipe"],
+    stdio: ["ignore", "pipe", "pipe", "pipe"],
     shell: true,
     detached: true,
   });
   for (const output of [child.stdout, child.stderr]) output.on("data", write);
+  child.on("exit", (status, signal) => {
+    if (status !== 0) write(`\nThe command exited with ${signal ?? `status ${status}`}.\n`);
+    stop(child);
+  });
   let state;
   const interrupt = () => {
     state = "interrupted";

@@ -1,4 +1,5 @@
-import { readFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { useFolder } from "../../test/support/hooks.mjs";
@@ -48,4 +49,18 @@ test("an interrupted command can clean up, and does not count as passed", async 
   process.kill(process.pid, "SIGHUP");
   expect((await outcome).state).toBe("interrupted");
   expect(readFileSync(logFile, "utf8")).toMatch(/\ncleaned\n$/);
+});
+
+test("a process that a command leaves behind does not delay its result", async () => {
+  expect((await runLogged("sleep 9999 & true", options)).state).toBe("passed");
+});
+
+test("a command stops if its runner is killed", async () => {
+  const [started, stopped] = [`${logFile}.started`, `${logFile}.stopped`];
+  const command = `exec 2>/dev/null; trap 'touch "${stopped}"; exit' TERM; touch "${started}"; while :; do sleep 0.1; done`;
+  const program = `import("./run-logged.mjs").then((it) => it.runLogged(...${JSON.stringify([command, options])}))`;
+  const runner = spawn(process.execPath, ["-e", program], { cwd: import.meta.dirname });
+  await expect.poll(() => existsSync(started)).toBe(true);
+  runner.kill("SIGKILL");
+  await expect.poll(() => existsSync(stopped)).toBe(true);
 });

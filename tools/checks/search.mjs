@@ -3,7 +3,7 @@
 import { randomInt } from "node:crypto";
 import { join } from "node:path";
 import { requireNode, say } from "../support.mjs";
-import { readCommandLine, readInteger, resultsFolder } from "./command-line.mjs";
+import { readCommandLine, readInteger, resultsFolder, uniqueName } from "./command-line.mjs";
 import { describeOutcome, hasRunTests, runLogged } from "./run-logged.mjs";
 
 const usage = `Usage: npm run test:search -- [--minutes M] [--from SEED] [PART ...]
@@ -43,29 +43,35 @@ const firstSeed = readInteger("--from", values.from, 0, 2 ** 31);
 say(`searching from seed ${firstSeed} for ${minutes} min`);
 
 const summary = [];
+const unstarted = new Set(selected);
 const remaining = new Set(selected);
-for (const { name, seed, command } of steps()) {
-  const logFile = join(resultsFolder, "search", `${seed}-${name}.log`);
+for (const { name, command } of steps()) {
+  const logFile = join(resultsFolder, "search", `${uniqueName()}-${name}.log`);
   const outcome = await runLogged(command, { logFile, timeoutMs });
   summary.push(describeOutcome(name, outcome));
-  if (outcome.state !== "passed") process.exitCode = 1;
+  unstarted.delete(name);
+  if (outcome.state !== "passed") {
+    process.exitCode = 1;
+    summary.push(`    The command was: ${command}`);
+  }
   if (outcome.state === "interrupted") break;
-  if (outcome.state === "failed") summary.push(`    The command was: ${command}`);
+  if (!hasRunTests(outcome)) summary.push("    It reported no test, so later rounds omit it.");
   // The model checker is exhaustive, so a second run would find nothing new.
   if (name === "model" || !hasRunTests(outcome)) remaining.delete(name);
 }
+if (unstarted.size > 0) summary.push(`No time was left for: ${[...unstarted].join(", ")}`);
 console.log(`\n${summary.join("\n")}`);
 
 /**
  * Yields the commands until the time is up.
- * @returns {Generator<{ name: string, seed: number, command: string }>}
+ * @returns {Generator<{ name: string, command: string }>}
  */
 function* steps() {
   for (let seed = firstSeed; remaining.size > 0; seed += seedsPerRound) {
     for (const name of remaining) {
       const minutesLeft = minutes - performance.now() / 60_000;
       if (minutesLeft <= 0) return;
-      yield { name, seed, command: parts[name](seed, minutesLeft) };
+      yield { name, command: parts[name](seed, minutesLeft) };
     }
   }
 }
