@@ -13,6 +13,9 @@ import type { MergeJob } from "../../src/store/storage/lsm/compaction/merge-runs
 import { defaultTuning } from "../../src/store/storage/lsm/tuning.ts";
 import { type ServerOptions, startPortal } from "../support/servers.mjs";
 
+/** An ES module as the entry point would start the thread pool before it can set its size. */
+const launcher = join(import.meta.dirname, "../../bin/portal.cjs");
+
 function setUp() {
   const folder = fs.mkdtempSync(join(tmpdir(), "portal-blocked-"));
   onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
@@ -74,7 +77,10 @@ describe.skipIf(process.platform === "win32")("a blocked thread", () => {
         isHung = true;
         console.error("now hung");
       })`;
-    const { server, client } = await start(code, { args: [`--log-outputs=${log}`] });
+    const { server, client } = await start(code, {
+      command: [process.execPath, launcher, "server"],
+      args: [`--log-outputs=${log}`],
+    });
     await client.put("key", "a value that the shutdown has to flush");
     block();
     server.signal("SIGWINCH");
