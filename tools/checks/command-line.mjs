@@ -1,4 +1,4 @@
-// What the commands in this folder share: their arguments, and the directory for their results.
+// Parses the arguments of the commands in this directory, and names the files for their results.
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
