@@ -9,13 +9,13 @@ import { connect } from "./etcd-client.mjs";
 import { freePorts } from "./free-ports.mjs";
 import { dieWithParent, LoopDisk } from "./loop-disk.mjs";
 import { PeerNetwork } from "./peer-network.mjs";
-import { isHealthy, portalScript, ServerStartError, spawnServer } from "./servers.mjs";
+import { isHealthy, isTest, portalScript, ServerStartError, spawnServer } from "./servers.mjs";
 import { retry, until } from "./until.mjs";
 
 /** Only catches hangs. On a busy machine a member can take a hundred times longer to start. */
 const readyTimeoutMs = 120_000;
-/** Without this pause, a member spends more CPU time on answering polls than on starting. */
-const readyPauseMs = 150;
+/** The pause saves CPU time in tests. Benchmarks omit it, because it would add to their timings. */
+const readyPauseMs = isTest ? 150 : 0;
 
 /** Starts a cluster and resolves when every member is healthy. See ClusterOptions in cluster.d.mts. */
 export async function startCluster(options) {

@@ -15,7 +15,7 @@ const root = join(dirname(fileURLToPath(import.meta.url)), "../..");
 /** Path of the launcher. It execs the server, so the child's pid is the server's pid. */
 export const portalScript = join(root, "bin/portal");
 export const mainScript = join(root, "dist/src/main.js");
-const isTest = process.env.VITEST !== undefined;
+export const isTest = process.env.VITEST !== undefined;
 /** Benchmarks time the start, so they poll often. */
 const readyPollMs = isTest ? 50 : 5;
 const outputKeptBytes = 64 * 1024;
