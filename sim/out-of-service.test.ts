@@ -5,8 +5,13 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { silentLogger } from "../src/base/log/logger.ts";
 import { systemError } from "../src/io/testing/memory-disk.ts";
 import { MaintenanceService } from "../src/store/api/admin/maintenance-service.ts";
+import { CommandField } from "../src/store/member/apply/command-field.ts";
 import type { ReplicaDependencies } from "../src/store/member/replica/replica-options.ts";
-import { grantCommand, putCommand } from "../src/store/member/testing/member-world.ts";
+import {
+  grantCommand,
+  proposeAsClient,
+  putCommand,
+} from "../src/store/member/testing/member-world.ts";
 import { type Message, MessageType } from "../src/store/raft/message.ts";
 import { EtcdErrors, outOfService, toStatusError } from "../src/wire/errors.ts";
 import { cutLinks, fillDisk, heal } from "./client-view/member-faults.ts";
@@ -236,6 +241,7 @@ describe("a nearly full member", () => {
 
   it("passes writes on although it compacts when full", async () => {
     const [leader, full] = await start(3, { compactsWhenFull: true });
+    proposeAsClient(replicaOf(full), CommandField.put);
     full.speed.freeBytes = 0;
     await writeFor(2000, leader);
     expect(await put(full)).toBe("ok");

@@ -121,6 +121,11 @@ export class CallHistory {
   }
 }
 
+/** Reports whether a rate limit has refused the call. */
+export function isLimited({ error }: Call): boolean {
+  return error?.message.includes("--limits-file") === true;
+}
+
 /** Returns the tags in a value of any type, as one string. */
 export function tagsOf(value: unknown): string {
   return JSON.stringify(value)?.match(/#\d+/g)?.join("") ?? "";

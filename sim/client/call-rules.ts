@@ -7,7 +7,7 @@
 
 import type { ObservedEvent, Report } from "../checkers/history.ts";
 import { partition } from "../checkers/linearizability.ts";
-import { type Call, describeCall } from "./call-history.ts";
+import { type Call, describeCall, isLimited } from "./call-history.ts";
 import { type KeyState, KeyTimeline } from "./key-timeline.ts";
 
 export const Rule = {
@@ -47,7 +47,7 @@ export function checkCalls(
     for (const guarded of call.waitsFor ?? []) checkOrder(Rule.release, guarded, call);
     if (call.isDisturbed) continue;
     const isSlow = call.end.atMs - call.start.atMs > (call.maxCalmMs ?? Infinity);
-    if (!call.wasRefused && (isSlow || (call.error && !call.mayFail)))
+    if (!call.wasRefused && (isSlow || (call.error && !call.mayFail && !isLimited(call))))
       report({ property: Rule.calm, text: describeCall(call) });
     if (!keepsOrder || !call.isPlain || !call.answer) continue;
     checkOrder(Rule.writeOrder, lastWrites.get(call.client), call);

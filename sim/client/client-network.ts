@@ -4,26 +4,21 @@
 // requests, and starts each of them after a random delay, as etcd's goroutines do.
 
 import { basename, dirname } from "node:path/posix";
+import type { LimitRules } from "../../src/base/limits/limit-rules.ts";
+import { silentLogger } from "../../src/base/log/logger.ts";
 import type { Random } from "../../src/base/random.ts";
 import type { Network } from "../../src/io/net/network.ts";
-import { GrpcServer } from "../../src/rpc/grpc/server/server.ts";
 import type { ServerCallBase } from "../../src/rpc/grpc/server/server-call.ts";
 import type { ServerInterceptor } from "../../src/rpc/grpc/server-types.ts";
 import { ServerSession } from "../../src/rpc/http2/server-session.ts";
 import { SessionHost } from "../../src/rpc/http2/session-host.ts";
-import { ClusterService } from "../../src/store/api/admin/cluster-service.ts";
-import { ClusterGuard } from "../../src/store/api/cluster-guard.ts";
-import { KvService } from "../../src/store/api/kv/kv-service.ts";
-import { WriteOrder } from "../../src/store/api/kv/write-order.ts";
-import { LeaseService } from "../../src/store/api/lease/lease-service.ts";
-import { InFlight } from "../../src/store/api/limits/in-flight.ts";
-import { LongRanges } from "../../src/store/api/limits/long-ranges.ts";
-import { handshakeDelayMs, ServiceGuard } from "../../src/store/api/service-guard.ts";
-import { anyCaller } from "../../src/store/api/testing/any-caller.ts";
-import { WatchService } from "../../src/store/api/watch/watch-service.ts";
-import { buildServerConfig } from "../../src/store/config/server-config.ts";
+import { failCallOnThrow } from "../../src/store/api/failed-calls.ts";
+import { handshakeDelayMs } from "../../src/store/api/service-guard.ts";
+import type { FlagTexts } from "../../src/store/config/flags/flag-table.ts";
+import type { LimitsFile } from "../../src/store/config/limits-file.ts";
+import { buildServerConfig, requestTimeoutOf } from "../../src/store/config/server-config.ts";
 import type { MemberReplica } from "../../src/store/member/replica/member-replica.ts";
-import { ClusterDefinition } from "../../src/wire/generated/rpc.ts";
+import { memberGrpc } from "../../src/store/server/member-grpc.ts";
 import type { Machine } from "../machine.ts";
 import type { ScriptedCluster } from "../scripted-cluster.ts";
 import { MemberClock } from "../world/member-clock.ts";
@@ -37,8 +32,6 @@ export interface Link {
   readonly memberEnd: Socket;
 }
 
-const { config } = buildServerConfig("portal", new Map());
-
 export class ClientNetwork {
   /** The connections that are open at the client's end. */
   readonly links = new Set<Link>();
@@ -46,8 +39,9 @@ export class ClientNetwork {
   refusesUntilMs = 0;
   /** The path of new connections, in both directions. */
   path = fastPath;
-  /** Adds services to a member before its first connection. */
-  onServer: (grpc: GrpcServer, clock: MemberClock) => void = () => {};
+  /** The flags and the limits file that a member reads before its first connection. */
+  flags: FlagTexts = new Map();
+  limits: LimitRules | undefined;
   onRefused: (client: string) => void = () => {};
   /** Called when a member receives a call. */
   onCall: (link: Link, path: string) => void = () => {};
@@ -55,6 +49,7 @@ export class ClientNetwork {
   readonly #cluster: ScriptedCluster;
   readonly #random: Random;
   readonly #servers = new WeakMap<MemberReplica, (link: Link) => void>();
+  #ports = 0;
 
   constructor(keepsOrder: boolean, cluster: ScriptedCluster, random: Random) {
     this.#keepsOrder = keepsOrder;
@@ -81,7 +76,7 @@ export class ClientNetwork {
       throw new Error(`connect ECONNREFUSED ${path}`);
     }
     const clientEnd = new Socket(new ProcessLife(), queue, this.#random);
-    const memberEnd = clientEnd.connect(machine.life);
+    const memberEnd = clientEnd.connect(machine.life, `${client}:${++this.#ports}`);
     clientEnd.path = memberEnd.path = this.path;
     if (replica.service.sendsAway) memberEnd.stalledUntilMs = queue.nowMs + handshakeDelayMs;
     const link = { client, machine, clientEnd, memberEnd };
@@ -94,12 +89,7 @@ export class ClientNetwork {
 
   #serve(machine: Machine, replica: MemberReplica): (link: Link) => void {
     const clock = new MemberClock(this.#cluster.queue, machine.life, machine.time);
-    const { electionTimeoutMs } = config.member;
-    const guard = new ClusterGuard({ clock, electionTimeoutMs, replica: () => replica });
-    const watch = new WatchService(config.watch, { replica, clock, callers: anyCaller });
-    const serviceGuard = new ServiceGuard(config.member, { replica, clock, watch });
-    const writeOrder = new WriteOrder();
-    const admission = new InFlight(config.inFlight);
+    const { config } = buildServerConfig("portal", this.flags);
     const links = new WeakMap<object, Link>();
     const observer: ServerInterceptor = {
       begin: (call) => {
@@ -107,21 +97,20 @@ export class ClientNetwork {
         return undefined;
       },
     };
-    const grpc = new GrpcServer(
-      {
-        sharesContext: true,
-        admission,
-        interceptors: [observer, serviceGuard, guard, writeOrder],
-      },
-      { clock, beforeFailure: serviceGuard.beforeFailure },
-    );
-    if (!this.#keepsOrder) this.#reorder(grpc, clock);
-    const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges), writeOrder };
-    new KvService(replica, kvOptions, anyCaller).register(grpc);
-    watch.register(grpc);
-    new LeaseService(replica, clock, anyCaller).register(grpc);
-    grpc.addService(ClusterDefinition, new ClusterService(replica, anyCaller));
-    this.onServer(grpc, clock);
+    const dependencies = {
+      clock,
+      log: silentLogger,
+      interceptors: this.#keepsOrder ? [observer] : [observer, this.#reorderer(clock)],
+      member: { requestTimeoutMs: requestTimeoutOf(config) },
+      limitsFile:
+        this.limits &&
+        ({ files: [], fingerprint: "", rules: this.limits } as Partial<LimitsFile> as LimitsFile),
+      tokenKeys: undefined,
+      network: undefined,
+      auditLog: undefined,
+    };
+    const slow = { serverClock: clock, report: () => {} };
+    const { grpc } = memberGrpc(replica, new AbortController().signal, config, dependencies, slow);
     const handler = { ...grpc.sessionEvents, onStream: grpc.onStream };
     const host = new SessionHost(clock);
     const options = { keepsOrder: this.#keepsOrder };
@@ -132,13 +121,12 @@ export class ClientNetwork {
     };
   }
 
-  #reorder(grpc: GrpcServer, clock: MemberClock): void {
-    const add = grpc.addRawUnary.bind(grpc);
-    grpc.addRawUnary = (path, handle) =>
-      add(path, (call, source, start, end) => {
-        const request = Buffer.from(source.subarray(start, end));
+  #reorderer(clock: MemberClock): ServerInterceptor {
+    return {
+      wrapUnary: (_, handle) => (call, source, start, end) => {
         const delayMs = this.#random.float() * this.#random.pick([1, 1, 3, 20]);
-        clock.setTimer(delayMs, () => handle(call, request, 0, request.length));
-      });
+        clock.setTimer(delayMs, () => failCallOnThrow(handle)(call, source, start, end));
+      },
+    };
   }
 }

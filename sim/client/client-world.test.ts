@@ -29,6 +29,6 @@ it("keeps the client's rules while members crash and pause, and requests arrive 
   // Faults must hit many calls but not most, because fewer rules apply to a disturbed call.
   expect(total.disturbed).toBeGreaterThan(10 * maxSeeds);
   expect(total.disturbed).toBeLessThan(Number(total.calls) / 2);
-  for (const name of ["failed", "combined", "releases", "faults"])
+  for (const name of ["failed", "combined", "releases", "faults", "logins"])
     expect(total[name], name).toBeGreaterThan(maxSeeds);
 });

@@ -8,6 +8,7 @@
 import { Random } from "../../src/base/random.ts";
 import { Client, type ClientOptions, type Turn } from "../../src/client/index.ts";
 import { systemClock } from "../../src/io/time/clock.ts";
+import { parseLimits } from "../../src/store/config/limits-file.ts";
 import type { ObservedEvent, Violation } from "../checkers/history.ts";
 import { LeaseRules } from "../checkers/lease-rules.ts";
 import { EventLog } from "../event-log.ts";
@@ -17,7 +18,7 @@ import { MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";
 import { Actor, type Move } from "./actor.ts";
 import { keyvMoves, limiterMoves, sessionMoves, storageMoves } from "./adapter-moves.ts";
-import { CallHistory, describeCall, tagsOf } from "./call-history.ts";
+import { CallHistory, describeCall, isLimited, tagsOf } from "./call-history.ts";
 import { checkCalls, Rule } from "./call-rules.ts";
 import { ClientNemesis } from "./client-nemesis.ts";
 import { ClientNetwork } from "./client-network.ts";
@@ -26,6 +27,7 @@ import { replaceGlobals } from "./process-globals.ts";
 import { keptMoves, recipeMoves } from "./recipe-moves.ts";
 import * as library from "./script/library.ts";
 import { drawScript, findMismatch, runScript } from "./script/script.ts";
+import { enableUsers, users } from "./users.ts";
 
 export interface ClientSeedResult {
   readonly seed: number;
@@ -56,7 +58,18 @@ const families = [
   recipeMoves,
 ];
 
-/** Runs one seed. In every third one, the members reorder requests as etcd does. */
+/** Only the longest bursts reach this limit. */
+const limits = parseLimits(
+  { rates: [{ prefix: "kv/", user: "*", "writes-per-second": 100, "write-burst": 20 }] },
+  "limits",
+);
+/** A token is valid for one second after the sweep that follows its last use. */
+const tokenExpiryMs = 3100;
+
+/**
+ * Runs one seed. In every third one, the members reorder requests as etcd does. Half of them have
+ * users, whose tokens expire and whose writes are limited.
+ */
 export async function runClientSeed(
   seed: number,
   { recordsEvents = false } = {},
@@ -73,6 +86,9 @@ class ClientWorld {
   readonly history: CallHistory;
   readonly holders = new Map<string, Turn>();
   readonly #keepsOrder: boolean;
+  readonly #hasUsers: boolean;
+  /** A few consecutive seeds thus cover the updates and the recipes. */
+  readonly #mainFamily: readonly Move[];
   readonly #random: Random;
   readonly #cluster: ScriptedCluster;
   readonly #network: ClientNetwork;
@@ -81,6 +97,7 @@ class ClientWorld {
   readonly #clients: Client[] = [];
   readonly #actors: Actor[] = [];
   readonly #events: ObservedEvent[] = [];
+  #logins = 0;
 
   readonly report = (violation: Violation): void => {
     if (this.violations.some(({ property }) => property === violation.property)) return;
@@ -97,6 +114,8 @@ class ClientWorld {
     );
     const now = () => cluster.queue.nowMs;
     this.#keepsOrder = seed % 3 !== 0;
+    this.#hasUsers = seed % 4 < 2;
+    this.#mainFamily = families[(3 * seed) % families.length] as readonly Move[];
     this.#random = random;
     this.#cluster = cluster;
     this.eventLog = new EventLog(recordsEvents, now);
@@ -106,6 +125,14 @@ class ClientWorld {
       revision: this.#observer.state.lastRevision,
     }));
     this.#network = new ClientNetwork(this.#keepsOrder, cluster, random.fork());
+    this.#network.flags = new Map([
+      ["auth-token-ttl", "1"],
+      ["max-txn-ops", "1000"],
+    ]);
+    if (this.#hasUsers) this.#network.limits = limits;
+    this.#network.onCall = (_, path) => {
+      if (path.endsWith("/Authenticate") && this.#actors.length > 0) this.#logins++;
+    };
     this.#network.onRefused = (client) => this.history.noteRefusal(client);
     this.#nemesis = new ClientNemesis({
       cluster,
@@ -125,6 +152,7 @@ class ClientWorld {
     const restore = replaceGlobals(clock, this.#random.fork(), this.#network.connect, holds);
     try {
       await cluster.start();
+      if (this.#hasUsers) await this.#drive(enableUsers(this.#newClient("setup", {})));
       await this.#drive(this.#runScript());
       await this.#drive(this.#runPrograms());
       checkCalls(this.history.calls, this.#events, this.#keepsOrder, this.report);
@@ -155,6 +183,8 @@ class ClientWorld {
       combined: updated.length - new Set(updated).size,
       releases: calls.filter(({ waitsFor }) => waitsFor).length,
       clients: this.#actors.length,
+      logins: this.#logins,
+      limited: calls.filter(isLimited).length,
       faults: this.#nemesis.faults,
       revisions: this.#observer.state.lastRevision,
     };
@@ -217,7 +247,10 @@ class ClientWorld {
 
   async #runPrograms(): Promise<void> {
     const random = this.#random;
-    const chosen = random.shuffle([...families]).slice(0, random.between(1, 4));
+    const chosen = [
+      this.#mainFamily,
+      ...random.shuffle([...families]).slice(0, random.between(0, 3)),
+    ];
     const endMs = this.#cluster.queue.nowMs + programMs;
     this.#nemesis.start(programMs);
     await Promise.all(
@@ -253,6 +286,7 @@ class ClientWorld {
         await Promise.race([Promise.all(started.slice(-length)), this.sleep(patienceMs)]);
       if (family === updateMoves && random.chance(0.1)) await updateBeforeSlowOne(actor);
       if (random.chance(0.7)) await this.sleep(random.below(600));
+      if (this.#hasUsers && random.chance(0.04)) await this.sleep(tokenExpiryMs);
     }
     await Promise.all(started);
   }
@@ -268,8 +302,9 @@ class ClientWorld {
   #newClient(name: string, options: ClientOptions): Client {
     const all = this.#random.shuffle(this.#network.endpointsOf(name));
     const endpoints = this.#random.chance(0.15) ? all.slice(0, 1) : all;
+    const login = this.#hasUsers && { auth: this.#random.pick(users) };
     // The default clock for leases would also read the real machine's uptime.
-    const client = new Client({ ...options, endpoints }, { clock: systemClock });
+    const client = new Client({ ...options, ...login, endpoints }, { clock: systemClock });
     this.#clients.push(client);
     return client;
   }

@@ -5,6 +5,8 @@ import { type Actor, keysUnder, longTtlMs, type Move } from "./actor.ts";
 import { type Answer, type Call, tagsOf } from "./call-history.ts";
 
 const plain = { isPlain: true };
+/** A member validates a transaction of this size in slices, and later writes must wait for it. */
+const manyConditions = Array(520).fill(compare.missing("a key that no program ever writes"));
 
 export const kvWrites = [put, put, put, update, update, updateAll, remove, putTwo, putIfUnchanged];
 export const kvMoves: readonly Move[] = [...kvWrites, get, get, getAll, removeAll, failingUpdate];
@@ -80,9 +82,11 @@ function put(actor: Actor): Promise<Call> {
 
 function putTwo(actor: Actor): Promise<Call> {
   const keys = actor.random.shuffle(keysUnder("kv/")).slice(1);
+  const conditions = actor.random.chance(0.15) ? manyConditions : [];
   const run = (tag: string) =>
     actor.client
       .txn()
+      .when(...conditions)
       .do(...keys.map((key) => op.put(key, tag, expiry(actor))))
       .commit()
       .then(revisionOf);

@@ -5,6 +5,8 @@ import type { Random } from "../../src/base/random.ts";
 import { type Network, systemNetwork } from "../../src/io/net/network.ts";
 import { ProcessKeepAlive } from "../../src/io/runtime/process-keep-alive.ts";
 import { type Clock, systemClock } from "../../src/io/time/clock.ts";
+import { PasswordWorkers } from "../../src/store/api/auth/password-workers.ts";
+import { SimpleTokenProvider } from "../../src/store/api/auth/simple-token-provider.ts";
 
 /**
  * Returns a function that restores the originals. Close all clients before calling it. `holds` counts
@@ -31,6 +33,10 @@ export function replaceGlobals(
       clock.setTimer(delayMs, () => timeout.abort(new DOMException("timed out", "TimeoutError")));
       return timeout.signal;
     }),
+    // bcrypt runs on threads, and tokens come from the system's random source.
+    replace(PasswordWorkers.prototype, "hash", async (password) => password),
+    replace(PasswordWorkers.prototype, "isMatch", async (password, hash) => password === hash),
+    replace(SimpleTokenProvider.prototype, "newSeed", () => random.uint32().toString(36)),
     // Typed views warn when a program drops hidden fields, which the programs do on purpose.
     replace(process, "emitWarning", () => {}),
   ];

@@ -7,7 +7,7 @@ import { Client, type ClientOptions } from "../../src/client/index.ts";
 import { systemClock } from "../../src/io/time/clock.ts";
 import { Channel } from "../../src/rpc/grpc/client/channel.ts";
 import { createClient } from "../../src/rpc/grpc/client/client.ts";
-import { AuthDefinition, KVDefinition } from "../../src/wire/generated/rpc.ts";
+import { KVDefinition } from "../../src/wire/generated/rpc.ts";
 import type { Machine } from "../machine.ts";
 import { ScriptedCluster } from "../scripted-cluster.ts";
 import { MemberClock } from "../world/member-clock.ts";
@@ -16,8 +16,9 @@ import { ProcessLife } from "../world/process-life.ts";
 import { ClientNetwork } from "./client-network.ts";
 import { replaceGlobals } from "./process-globals.ts";
 import { fastPath } from "./socket.ts";
+import { enableUsers, users } from "./users.ts";
 
-const auth = { name: "user", password: "secret" };
+const auth = users[0]!;
 
 /** The client's first endpoint is `first`, which is a follower. */
 async function start(endpointCount: number, options: ClientOptions = {}, electionTimeoutMs = 1000) {
@@ -25,9 +26,6 @@ async function start(endpointCount: number, options: ClientOptions = {}, electio
   const cluster = new ScriptedCluster(3, 1, timeouts);
   const { queue } = cluster;
   const network = new ClientNetwork(true, cluster, new Random(1));
-  const methods = { authenticate: AuthDefinition.methods.authenticate };
-  network.onServer = (grpc) =>
-    grpc.addService({ ...AuthDefinition, methods }, { authenticate: () => ({ token: "token" }) });
   const clock = new MemberClock(queue, new ProcessLife(), { offsetMs: 0, wallOffsetMs: 0 });
   const restore = replaceGlobals(clock, new Random(2), network.connect, { count: 0 });
   const machines = (await cluster.start()).reverse();
@@ -47,6 +45,10 @@ async function start(endpointCount: number, options: ClientOptions = {}, electio
       restore();
     });
   });
+  if (options.auth) {
+    const administrator = new Client({ endpoints }, { clock: systemClock });
+    await run(enableUsers(administrator).finally(() => administrator.close()));
+  }
   const first = machines[0] as Machine;
   const pause = (ms: number, everyMs?: number) => {
     first.life.pause();

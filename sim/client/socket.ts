@@ -17,7 +17,7 @@ const pieceMs = 20;
 
 export class Socket implements Connection {
   handler = noopHandler;
-  readonly remoteAddress = "unix:";
+  remoteAddress = "unix:";
   readonly localAddress = "unix:";
   readonly protocol = "";
   readonly secure = false;
@@ -38,10 +38,11 @@ export class Socket implements Connection {
     this.#random = random;
   }
 
-  /** Creates the other end, in the process `life`. */
-  connect(life: ProcessLife): Socket {
+  /** Creates the other end, in the process `life`, which knows this end by `address`. */
+  connect(life: ProcessLife, address = "unix:"): Socket {
     this.#peer = new Socket(life, this.#queue, this.#random);
     this.#peer.#peer = this;
+    this.#peer.remoteAddress = address;
     return this.#peer;
   }
 

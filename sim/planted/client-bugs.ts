@@ -9,6 +9,7 @@ import { KeyValue } from "../../src/client/kv/key-value.ts";
 import { UpdateChain } from "../../src/client/kv/update-chain.ts";
 import { TypedKeys } from "../../src/client/typed/typed-keys.ts";
 import { Channel } from "../../src/rpc/grpc/client/channel.ts";
+import { WriteQueues } from "../../src/store/member/admission/write-queues.ts";
 import { Rule } from "../client/call-rules.ts";
 import type { SeedSearch } from "./find-seed.ts";
 import { replaceGetter, replaceMethod } from "./patch.ts";
@@ -87,6 +88,12 @@ export const plantedClientBugs: readonly PlantedClientBug[] = [
     breaks: Rule.writeOrder,
     maxSeeds: 20,
     plant: () => replaceGetter(Channel, "keepsOrder", () => false),
+  },
+  {
+    name: "a member does not keep the place of a held write",
+    breaks: Rule.writeOrder,
+    maxSeeds: 50,
+    plant: () => replaceMethod(WriteQueues, "hold", () => (_call, onTurn) => onTurn?.()),
   },
   {
     name: "writes of a key are pipelined on etcd too",

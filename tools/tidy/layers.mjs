@@ -139,6 +139,7 @@ export const insides = {
     cluster: ["metrics", "membership", "apply", "loop", "leadership", "state-transfer"],
     leases: ["metrics", "membership", "apply", "disk", "loop", "leadership", "cluster"],
     housekeeping: [
+      "admission",
       "metrics",
       "membership",
       "apply",

@@ -131,6 +131,7 @@ const table = {
     metrics: { requestType: "LeaseGrant" },
     proxy: "relayWhenReady",
     native: "MsgLeaseGrantReq",
+    isOrdered: true,
   },
   "/etcdserverpb.Lease/LeaseRevoke": {
     ...relayed("revoke", "inspect", "user", "/v3/lease/revoke", "/v3/kv/lease/revoke"),

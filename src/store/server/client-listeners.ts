@@ -24,7 +24,7 @@ import { bindTarget } from "./bind-target.ts";
 import type { GatedServices } from "./gated-services.ts";
 import { holdingNetwork } from "./held-connections.ts";
 import { LocalListener } from "./local-listener.ts";
-import { maxMessageBytes } from "./member-services.ts";
+import { maxMessageBytes } from "./member-grpc.ts";
 
 export class ClientListeners {
   readonly local: LocalListener;

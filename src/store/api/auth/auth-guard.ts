@@ -21,22 +21,17 @@ import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmRequest,
 } from "../../../wire/generated/rpc.ts";
+import type { WriteHolds } from "../../member/admission/write-queues.ts";
 import type { MethodRules } from "../method-rules.ts";
 import { rulesOf } from "../rpc-methods.ts";
 import type { Callers } from "./callers.ts";
 
-/** Keeps the place of a held write among those of its connection. See kv/write-order.ts. */
-interface WriteHolds {
-  hold(call: RawUnaryCall): boolean;
-  release(call: RawUnaryCall): void;
-}
-
 export class AuthGuard implements ServerInterceptor {
   readonly #callers: Callers;
-  readonly #writeOrder: WriteHolds | undefined;
+  readonly #writeQueues: WriteHolds | undefined;
 
-  constructor(callers: Callers, writeOrder?: WriteHolds) {
-    this.#writeOrder = writeOrder;
+  constructor(callers: Callers, writeQueues?: WriteHolds) {
+    this.#writeQueues = writeQueues;
     this.#callers = callers;
   }
 
@@ -101,16 +96,16 @@ export class AuthGuard implements ServerInterceptor {
     start: number,
     end: number,
   ): Promise<void> {
-    const blocksOthers = this.#writeOrder?.hold(call);
+    const { isOrdered } = rulesOf(call.method.path);
+    if (isOrdered) this.#writeQueues?.hold(call);
     try {
-      await this.#callers.whenDecided(call, blocksOthers);
+      await this.#callers.whenDecided(call, isOrdered);
       if (!call.cancelled) serve(call, message, start, end);
     } catch (error) {
       const status = statusOfError(error);
       call.fail(status.code, status.message, status.metadata);
     }
-    // This must follow `serve` synchronously, or it could end a hold that the handler has begun since.
-    this.#writeOrder?.release(call);
+    this.#writeQueues?.release(call);
   }
 }
 

@@ -46,15 +46,12 @@ import {
   isSerializableTxn,
 } from "./txn-check.ts";
 import { TxnReads } from "./txn-reads.ts";
-import type { WriteOrder } from "./write-order.ts";
 
 export interface KvOptions {
   readonly maxTxnOps: number;
   readonly maxRequestBytes: number;
   /** The resources shared by long ranges. By default the service creates its own. */
   readonly longRanges?: LongRanges;
-  /** The interceptor that keeps later writes behind a large transaction. */
-  readonly writeOrder?: WriteOrder;
 }
 
 export class KvService {
@@ -146,21 +143,20 @@ export class KvService {
       return;
     }
     const steps = this.#dispatchLargeTxn(call, message, start, end);
-    const { writeOrder } = this.#options;
+    const { writeQueues } = this.#replica;
     let hasMore = false;
     const step = failCallOnThrow(
       failCallOnMalformedRequest(() => {
-        hasMore = !steps.next().done && !call.cancelled;
+        hasMore = !call.cancelled && !steps.next().done;
       }),
     );
     const resume = (): void => {
       hasMore = false;
       step(call, message, start, end);
-      if (!hasMore) return writeOrder?.release(call);
-      writeOrder?.hold(call);
-      this.#longRanges.turns.add(resume);
+      if (hasMore) this.#longRanges.turns.add(resume);
+      else writeQueues.release(call);
     };
-    resume();
+    writeQueues.hold(call, resume);
   }
 
   *#dispatchLargeTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): Steps {

@@ -2,7 +2,7 @@
 //
 // Entries are applied in the order of the log, so fairness has to be decided before a write is proposed.
 // A write is proposed while the cost of those in flight is below a short window (write-window.ts).
-// Otherwise it waits in its connection's queue, and the queues share the window (write-queues.ts). Each
+// Otherwise it waits in its connection's queue (write-queues.ts), and the queues share the window. Each
 // member does this for its own clients, so the leader needs no knowledge of forwarded writes, and may be
 // an etcd member. The member's own proposals and administrative commands never wait.
 //
@@ -15,9 +15,6 @@
 // A write leaves the window once it is applied. While the ranges of its reply are still being read, only
 // cheap writes are admitted, so that a flood of such writes cannot pile up replies.
 //
-// Invariant: a connection's writes are proposed in the order of their arrival, because a write skips
-// the queues only while all of them are empty.
-//
 // While nothing waits, a cheap write allocates nothing here, and its caller is not looked up. Its cost is
 // added to that of the next tracked write, which releases both.
 
@@ -29,11 +26,12 @@ import { CommandField } from "../apply/command-field.ts";
 import type { Applier } from "../loop/applier.ts";
 import type { ProposalLimits, Proposals } from "../loop/proposals.ts";
 import { callerOf } from "./caller.ts";
-import { type ClientCall, ClientWrite } from "./client-write.ts";
+import type { ClientCall, ClientWrite } from "./client-write.ts";
 import { CostHistory } from "./cost-history.ts";
+import { FairShares } from "./fair-shares.ts";
 import { PeerPacer, type PeerPacerDependencies } from "./peer-pacer.ts";
 import { msPerByte, WriteCost, type WriteCostDependencies } from "./write-cost.ts";
-import { type Write, WriteQueues } from "./write-queues.ts";
+import { type WriteChecks, WriteQueues } from "./write-queues.ts";
 import { minWindowMs, WriteWindow } from "./write-window.ts";
 
 export interface FairWritesOptions {
@@ -43,6 +41,7 @@ export interface FairWritesOptions {
 
 export interface FairWritesDependencies extends WriteCostDependencies {
   readonly clock: Clock;
+  readonly checks: WriteChecks;
   readonly raw: { readonly term: number };
   readonly proposals: Pick<Proposals, "addCommand" | "hasCapacity" | "pending" | "pendingBytes">;
   readonly applier: Pick<
@@ -65,16 +64,17 @@ const reserveShare = 1 / 8;
 const smallCallerShare = 1 / 64;
 
 export class FairWrites {
+  readonly queues: WriteQueues;
   readonly #limits: ProposalLimits;
   readonly #extraMs: number;
   readonly #dependencies: FairWritesDependencies;
   readonly #cost: WriteCost;
-  readonly #queues: WriteQueues;
+  readonly #shares: FairShares;
   readonly #history = new CostHistory();
   readonly #window = new WriteWindow();
   readonly #pacer: PeerPacer;
   /** The tracked writes in flight, mixed with `#finished` others. */
-  #tracked: Write[] = [];
+  #tracked: ClientWrite[] = [];
   #finished = 0;
   #trackedMs = 0;
   #untrackedMs = 0;
@@ -88,20 +88,18 @@ export class FairWrites {
     this.#extraMs = options.extraWriteCostMs ?? 0;
     this.#dependencies = dependencies;
     this.#cost = new WriteCost(dependencies);
-    this.#queues = new WriteQueues(this.#cost, this.#history);
+    const shares = new FairShares(this.#cost, this.#history);
+    this.#shares = shares;
+    this.queues = new WriteQueues({ ...dependencies, shares, onChecked: () => this.admit() });
     this.#pacer = new PeerPacer({ ...dependencies, onResume: () => this.admit() });
   }
 
-  /** Number of writes that have not been proposed yet. */
+  /** Number of accepted writes that have not been proposed yet. */
   get waiting(): number {
-    return this.#queues.length;
+    return this.queues.accepted.length;
   }
 
-  get waitingBytes(): number {
-    return this.#queues.bytes;
-  }
-
-  /** Proposes message[start, end) now or later. Its bytes must not change until `call` is answered. */
+  /** Refuses message[start, end), or proposes it now or later. See `Replication.propose`. */
   add(
     field: CommandField,
     call: ClientCall | undefined,
@@ -110,24 +108,29 @@ export class FairWrites {
     end: number,
     principal?: AuthInfo,
   ): void {
-    const { proposals, clock } = this.#dependencies;
-    if (call === undefined || field > CommandField.leaseRevoke)
-      return proposals.addCommand(field, call, message, start, end, principal);
-    const isOpen = this.#queues.length === 0 && this.#trackedMs < this.#window.sizeMs;
+    const { proposals, checks } = this.#dependencies;
+    const isWrite = call !== undefined && field <= CommandField.leaseRevoke;
+    const isCheckedLater =
+      isWrite &&
+      (this.queues.hasUnchecked || checks.waitsForSpace(field, message, start, end)) &&
+      call.peer !== undefined;
+    if (!isCheckedLater && !checks.accepts(field, call, message, start, end)) return;
+    const isOpen =
+      isWrite && !isCheckedLater && this.waiting === 0 && this.#trackedMs < this.#window.sizeMs;
     const estimate = isOpen ? this.#cost.estimate(field, message, start, end) : undefined;
-    if (estimate?.reads === "nothing" && this.#addsUntracked(estimate.estimateMs))
+    const isUntracked = estimate?.reads === "nothing" && this.#addsUntracked(estimate.estimateMs);
+    if (isUntracked || !isWrite || call.peer === undefined)
       return proposals.addCommand(field, call, message, start, end, principal);
-    const { peer } = call;
-    if (peer === undefined)
-      return proposals.addCommand(field, call, message, start, end, principal);
-    const nowMs = clock.now();
-    const callerId = call.tap?.callerId ?? callerOf(peer, principal?.user).id;
-    const connection = this.#queues.connectionOf(peer.address, callerId, nowMs);
-    const write = new ClientWrite(connection, field, call, message, start, end, principal);
-    write.arrivedMs = nowMs;
+    const write = this.queues.writeOf(call, call.peer);
+    write.field = field;
+    write.message = message;
+    write.start = start;
+    write.end = end;
+    write.principal = principal;
+    this.#shares.setCaller(write, call.tap?.callerId ?? callerOf(call.peer, principal?.user).id);
     if (estimate) write.setEstimate(estimate);
-    if (isOpen && !this.#mustPause(write)) this.#propose(write, nowMs);
-    else if (this.#hasRoomFor(write)) this.#queues.push(write);
+    if (isOpen && !this.#mustPause(write)) this.#propose(write, write.arrivedMs);
+    else if (this.#hasRoomFor(write)) this.queues.push(write, !isCheckedLater);
     else call.fail(EtcdErrors.tooManyRequests.code, EtcdErrors.tooManyRequests.message);
   }
 
@@ -137,13 +140,13 @@ export class FairWrites {
     // The former leader may have taken the writes in flight with it.
     if (raw.term !== this.#term) for (const write of this.#tracked) this.#release(write);
     this.#term = raw.term;
-    if (this.#queues.length === 0) return;
+    if (this.waiting === 0) return;
     const nowMs = clock.now();
     while (this.#trackedMs < this.#window.sizeMs && proposals.hasCapacity) {
-      const write = this.#queues.first;
+      const write = this.#shares.first;
       if (write === undefined || this.#mustPause(write)) return;
       const { cancelled } = write;
-      this.#queues.shift(cancelled ? 0 : this.#history.costOf(write));
+      this.queues.shift(write, cancelled ? 0 : this.#history.costOf(write));
       if (cancelled) write.fail(EtcdErrors.timeout.code, EtcdErrors.timeout.message);
       else this.#propose(write, nowMs);
       loop.queueRun();
@@ -152,7 +155,7 @@ export class FairWrites {
 
   /** Fails the chosen waiting writes, none of which will ever be applied. */
   failWaiting(isChosen: (call: ClientCall) => boolean, error: EtcdError): void {
-    this.#fail(this.#queues.remove(isChosen), () => error);
+    this.#fail(this.queues.remove(isChosen), () => error);
   }
 
   /**
@@ -162,19 +165,16 @@ export class FairWrites {
   failOlderThan(arrivedMs: number, errorFor: (arrivedMs: number) => EtcdError): void {
     const { clock, applier, proposals } = this.#dependencies;
     const nowMs = clock.now();
-    const isOld = (write: Write) => write.arrivedMs <= arrivedMs && !write.isAnswered;
+    const isOld = (write: ClientWrite) => write.arrivedMs <= arrivedMs && !write.isAnswered;
     this.#dropFinished();
     this.#fail(this.#tracked.filter(isOld), errorFor);
-    this.#fail(
-      this.#queues.remove((write) => isOld(write) || write.cancelled),
-      errorFor,
-    );
+    this.#fail(this.queues.remove(isOld), errorFor);
     // A lost write has left the window, so it does not keep the window open until it times out.
     const oldest = applier.isIdle && this.#tracked.find((write) => write.heldMs > 0);
     if (oldest) this.#window.observeIdle(nowMs - oldest.proposedMs, proposals.pendingBytes);
     for (const write of this.#tracked)
       if (applier.isIdle && nowMs - write.proposedMs >= lostAfterMs) this.#release(write);
-    this.#queues.forgetIdle(nowMs);
+    this.#shares.forgetIdle(nowMs);
     this.#needsSample = true;
     this.admit();
   }
@@ -186,18 +186,19 @@ export class FairWrites {
     return true;
   }
 
-  #mustPause(write: Write): boolean {
+  #mustPause(write: ClientWrite): boolean {
     const isBusy = this.#pacer.isPaused || this.#dependencies.applier.lateReplies.length > 0;
     return isBusy && this.#isPaced(write);
   }
 
-  #isPaced(write: Write): boolean {
+  #isPaced(write: ClientWrite): boolean {
     return this.#history.costOf(write) >= minPacedMs;
   }
 
-  #hasRoomFor({ connection: { caller } }: Write): boolean {
+  #hasRoomFor({ connection: { caller } }: ClientWrite): boolean {
     const { pending, pendingBytes } = this.#dependencies.proposals;
-    const used = this.#shareOf(pending + this.waiting, pendingBytes + this.waitingBytes);
+    const { length, bytes } = this.queues.queued;
+    const used = this.#shareOf(pending + length, pendingBytes + bytes);
     if (used < 1) return true;
     return used < 1 + reserveShare && this.#shareOf(caller.length, caller.bytes) < smallCallerShare;
   }
@@ -209,7 +210,7 @@ export class FairWrites {
     );
   }
 
-  #propose(write: Write, nowMs: number): void {
+  #propose(write: ClientWrite, nowMs: number): void {
     const { proposals } = this.#dependencies;
     write.heldMs = this.#history.costOf(write) + this.#extraMs + this.#untrackedMs;
     write.proposedMs = nowMs;
@@ -220,17 +221,11 @@ export class FairWrites {
     this.#trackedMs += write.heldMs;
     this.#untrackedMs = 0;
     this.#needsSample = false;
-    proposals.addCommand(
-      write.field,
-      write,
-      write.message,
-      write.start,
-      write.end,
-      write.principal,
-    );
+    const { field, message, start, end, principal } = write;
+    proposals.addCommand(field, write, message, start, end, principal);
   }
 
-  readonly #onFinished = (write: Write, replyBytes: number | undefined): void => {
+  readonly #onFinished = (write: ClientWrite, replyBytes: number | undefined): void => {
     const tookMs = this.#dependencies.applier.answeredEntryMs;
     write.onFinished = undefined;
     this.#release(write);
@@ -242,7 +237,7 @@ export class FairWrites {
     if (!write.isDelayed) this.#onApplied(write);
   };
 
-  readonly #onApplied = (write: Write): void => {
+  readonly #onApplied = (write: ClientWrite): void => {
     const { clock, applier, proposals } = this.#dependencies;
     this.#release(write);
     // The other writes of a batch would add nothing but a read of the clock.
@@ -254,7 +249,7 @@ export class FairWrites {
       this.#pacer.onApplied(applier.index, applier.answeredEntryMs || write.estimateMs);
   };
 
-  #release(write: Write): void {
+  #release(write: ClientWrite): void {
     this.#trackedMs -= write.heldMs;
     write.heldMs = 0;
   }
@@ -265,7 +260,7 @@ export class FairWrites {
     this.#finished = 0;
   }
 
-  #fail(writes: readonly Write[], errorFor: (arrivedMs: number) => EtcdError): void {
+  #fail(writes: readonly ClientWrite[], errorFor: (arrivedMs: number) => EtcdError): void {
     this.#dependencies.metrics.proposalsFailed.value += writes.length;
     for (const write of writes) {
       const { code, message } = errorFor(write.arrivedMs);

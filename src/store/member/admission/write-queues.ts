@@ -1,177 +1,223 @@
-// Holds the writes that wait for the window, in one FIFO queue per connection. Callers get equal shares
-// by cost, and the connections of a caller get equal parts of its share. Opening more connections
-// under one name therefore gains nothing, and programs on one host are still kept apart.
+// Owns the order of clients' writes before they are proposed. Each connection has one queue. A write
+// enters it on arrival, unless it has nothing to wait for, and passes through two sections:
 //
-// Invariant: a connection is in its caller's ShareQueue, and a caller in `#shares`, exactly while it has
-// waiting writes.
+//   proposals <- [ accepted ... accepted | unchecked ... unchecked ] <- arrivals
+//                  ^ first                 ^ firstUnchecked
+//
+// The first unchecked write waits for its token, its validation and space, and is then accepted or
+// refused. The first accepted write waits for its share (fair-shares.ts). With one position instead of
+// two, a flood would delay refusals, and the disk's headroom would not be charged for the backlog.
+//
+// Invariants:
+//
+// 1. A write is accepted only after every earlier write of its connection has been accepted or dropped.
+// 2. A write is proposed only from the front of its queue, or while all queues are empty.
+// 3. A held write leaves its queue only if its call has ended, so it cannot come back behind later ones.
+// 4. A connection competes for a share exactly while its first write is accepted.
+//
+// A connection's writes are therefore proposed in the order of their arrival, as the member announces to
+// its clients. loop/proposal-feed.ts keeps that order on the way to the log.
+//
+// Every answer and callback may add further writes, so the queue is consistent before each of them.
 
-import { BoundedQueue } from "../../../base/collections/bounded-queue.ts";
-import type { ClientWrite } from "./client-write.ts";
-import type { CostHistory, Excess } from "./cost-history.ts";
-import { type Share, ShareQueue } from "./share-queue.ts";
-import type { WriteCost } from "./write-cost.ts";
+import { assert } from "../../../base/assert.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import type { EtcdError } from "../../../wire/errors.ts";
+import type { CommandField } from "../apply/command-field.ts";
+import type { Proposer } from "../loop/proposals.ts";
+import type { CallerPeer } from "./caller.ts";
+import { type ClientCall, ClientWrite, type Connection } from "./client-write.ts";
+import type { FairShares } from "./fair-shares.ts";
 
-export type Write = ClientWrite<Connection>;
-
-interface Flow extends Share {
-  readonly excess: Excess;
-  lastUsedMs: number;
+/** The member's checks of the command in message[start, end). */
+export interface WriteChecks {
+  waitsForSpace(field: CommandField, message: Uint8Array, start: number, end: number): boolean;
+  /** Must lead to calls of `reviewSpace`, until no write waits for space. */
+  reclaimSpace(): void;
+  /** Returns false if it has refused the command, which answers `call`. */
+  accepts(
+    field: CommandField,
+    call: Proposer | undefined,
+    message: Uint8Array,
+    start: number,
+    end: number,
+  ): boolean;
 }
 
-interface Caller extends Flow {
-  readonly shares: ShareQueue<Connection>;
-  /** The number and size of its waiting writes. */
-  length: number;
-  bytes: number;
+export interface WriteQueuesDependencies {
+  readonly clock: Clock;
+  readonly checks: WriteChecks;
+  readonly shares: FairShares;
+  onChecked(): void;
 }
 
-export interface Connection extends Flow {
-  readonly writes: BoundedQueue<Write>;
-  caller: Caller;
-  callerId: string;
-}
-
-/** An idle flow is forgotten after one or two such periods, which bounds the number of flows. */
-const idleMs = 5000;
+export type WriteHolds = Pick<WriteQueues, "hold" | "release">;
 
 export class WriteQueues {
-  /** The number and size of the waiting writes. The owner limits both. */
-  length = 0;
-  bytes = 0;
-  readonly #cost: WriteCost;
-  readonly #history: CostHistory;
-  readonly #shares = new ShareQueue<Caller>();
-  readonly #callers = new Map<string, Caller>();
-  readonly #connections = new Map<string, Connection>();
-  #sweptMs = 0;
+  /** The queued writes with a command, which the owner limits. The others are bounded as calls in flight. */
+  readonly queued = { length: 0, bytes: 0 };
+  readonly accepted = { length: 0, bytes: 0 };
+  /** The writes that wait for space. Each is its connection's first unchecked one, so connections take turns. */
+  readonly withoutSpace = new Set<ClientWrite>();
+  readonly #held = new Map<ClientCall, ClientWrite>();
+  readonly #dependencies: WriteQueuesDependencies;
 
-  constructor(cost: WriteCost, history: CostHistory) {
-    this.#history = history;
-    this.#cost = cost;
+  constructor(dependencies: WriteQueuesDependencies) {
+    this.#dependencies = dependencies;
   }
 
-  /** The write whose turn it is. */
-  get first(): Write | undefined {
-    return this.#shares.first?.shares.first?.writes.peek();
+  get hasUnchecked(): boolean {
+    return this.#held.size > 0 || this.queued.length > this.accepted.length;
   }
 
-  /** A connection that serves several users changes its caller only while none of its writes waits. */
-  connectionOf(address: string, callerId: string, nowMs: number): Connection {
-    let connection = this.#connections.get(address);
-    if (connection === undefined) {
-      const writes = new BoundedQueue<Write>(Number.MAX_SAFE_INTEGER);
-      const caller = this.#callerOf(callerId);
-      connection = {
-        start: 0,
-        finish: 0,
-        excess: noExcess(),
-        lastUsedMs: 0,
-        writes,
-        callerId,
-        caller,
-      };
-      this.#connections.set(address, connection);
-    } else if (connection.callerId !== callerId && connection.writes.length === 0) {
-      Object.assign(connection, { start: 0, callerId, caller: this.#callerOf(callerId) });
+  /**
+   * Keeps the place of a call whose command will follow. Each hold needs a `release`, after the command
+   * or instead of it. `onTurn` is called once the earlier writes are checked, which may be at once.
+   */
+  hold(call: ClientCall & { readonly peer: CallerPeer }, onTurn?: () => void): void {
+    const write = this.writeOf(call, call.peer);
+    if (write.holds++ === 0) this.#link(write);
+    write.onTurn = onTurn;
+    this.#held.set(call, write);
+    this.#check(write.connection);
+  }
+
+  release(call: ClientCall): void {
+    const write = this.#held.get(call);
+    if (write === undefined || --write.holds > 0) return;
+    this.#held.delete(call);
+    if (write.state === "new") this.#unlink(write);
+    this.#check(write.connection);
+  }
+
+  /** Returns the held write of a call, or a new one that is in no queue. */
+  writeOf(call: ClientCall, { address }: CallerPeer): ClientWrite {
+    const { shares, clock } = this.#dependencies;
+    return this.#held.get(call) ?? new ClientWrite(shares.connectionOf(address), call, clock.now());
+  }
+
+  /** Queues a write that has got its command. `isAccepted` requires that `hasUnchecked` is false. */
+  push(write: ClientWrite, isAccepted: boolean): void {
+    if (write.holds === 0) this.#link(write);
+    write.state = "unchecked";
+    count(write, 1, this.queued, write.connection, write.connection.caller);
+    if (isAccepted) this.#accept(write);
+    else this.#check(write.connection);
+  }
+
+  /** Removes the write whose turn it is among the shares. */
+  shift(write: ClientWrite, costMs: number): void {
+    assert(write.state === "accepted" && !write.previous, "a write has overtaken an earlier one");
+    this.#unlink(write);
+    this.#dependencies.shares.charge(costMs);
+  }
+
+  /** Decides on the writes that wait for space, until `decide` lets one of them wait. */
+  reviewSpace(decide: (write: ClientWrite) => "fits" | "waits" | EtcdError): void {
+    for (const write of this.withoutSpace) {
+      const verdict = decide(write);
+      if (verdict === "waits") return;
+      if (verdict === "fits") this.#acceptOrRefuse(write);
+      else this.#unlink(write).fail(verdict.code, verdict.message);
+      this.#check(write.connection);
     }
-    connection.lastUsedMs = connection.caller.lastUsedMs = nowMs;
-    return connection;
   }
 
-  push(write: Write): void {
-    const { connection } = write;
-    const { caller } = connection;
-    connection.writes.push(write);
-    this.#count(write, 1);
-    if (connection.writes.length > 1) return;
-    const rankMs = this.#rankOf(connection) as number;
-    caller.shares.add(connection, rankMs);
-    if (caller.length === 1) this.#shares.add(caller, rankMs);
-  }
-
-  /** Removes `first`, and charges its connection and its caller. */
-  shift(costMs: number): void {
-    const { shares } = this.#shares.first as Caller;
-    const connection = shares.first as Connection;
-    const ownMs = Math.min(costMs, queuedCostOf(connection));
-    this.#count(connection.writes.shift() as Write, -1);
-    shares.charge(ownMs, this.#rankOf(connection));
-    this.#shares.charge(costMs, shares.first && queuedCostOf(shares.first));
-  }
-
-  /** Removes and returns the waiting writes that match. */
-  remove(matches: (write: Write) => boolean): Write[] {
-    const removed: Write[] = [];
-    if (this.length === 0) return removed;
-    for (const connection of this.#connections.values()) {
-      const { writes } = connection;
-      for (let left = writes.length; left > 0; left--) {
-        const write = writes.shift() as Write;
-        (matches(write) ? removed : writes).push(write);
-      }
-      this.#estimateFirst(connection);
-    }
-    if (removed.length === 0) return removed;
-    for (const write of removed) this.#count(write, -1);
-    for (const { shares } of this.#callers.values())
-      shares.retain(({ writes }) => writes.length > 0);
-    this.#shares.retain(({ length }) => length > 0);
+  /** Removes and returns the cancelled writes, and the accepted ones that match. */
+  remove(matches: (write: ClientWrite) => boolean): ClientWrite[] {
+    const { shares } = this.#dependencies;
+    const removed: ClientWrite[] = [];
+    if (this.queued.length + this.#held.size === 0) return removed;
+    for (const connection of shares.connections.values())
+      for (let write = connection.first; write; write = write.next)
+        if (write.cancelled || (write.state === "accepted" && matches(write))) removed.push(write);
+    for (const write of removed) this.#unlink(write);
+    if (removed.length > 0) shares.retainWaiting();
+    for (const connection of new Set(removed.map((write) => write.connection)))
+      this.#check(connection);
     return removed;
   }
 
-  forgetIdle(nowMs: number): void {
-    if (nowMs - this.#sweptMs < idleMs) return;
-    for (const [address, { writes, lastUsedMs }] of this.#connections)
-      if (writes.length === 0 && lastUsedMs < this.#sweptMs) this.#connections.delete(address);
-    for (const [name, { length, lastUsedMs }] of this.#callers)
-      if (length === 0 && lastUsedMs < this.#sweptMs) this.#callers.delete(name);
-    this.#sweptMs = nowMs;
+  /** Moves `firstUnchecked` to the next write that has to wait. */
+  #check(connection: Connection): void {
+    if (connection.isChecking) return;
+    const { checks, onChecked } = this.#dependencies;
+    connection.isChecking = true;
+    for (let write = connection.firstUnchecked; write; write = connection.firstUnchecked) {
+      const { onTurn, field, message, start, end } = write;
+      write.onTurn = undefined;
+      try {
+        if (onTurn) onTurn();
+        else if (write.holds > 0 || this.withoutSpace.has(write)) break;
+        else if (checks.waitsForSpace(field, message, start, end)) this.withoutSpace.add(write);
+        else this.#acceptOrRefuse(write);
+      } catch (error) {
+        // The server fails a call whose handler throws, but this write's handler has returned.
+        if (error instanceof StatusError) write.fail(error.code, error.message);
+        else write.fail(Status.INTERNAL, "internal error");
+        this.#unlink(write);
+      }
+    }
+    connection.isChecking = false;
+    onChecked();
+    if (this.withoutSpace.size > 0) checks.reclaimSpace();
   }
 
-  #rankOf(connection: Connection): number | undefined {
-    const write = this.#estimateFirst(connection);
-    return write && this.#history.rankOf(write);
+  #acceptOrRefuse(write: ClientWrite): void {
+    const { checks, clock } = this.#dependencies;
+    // The request timeout does not include the waits so far, which have their own limits.
+    write.arrivedMs = clock.now();
+    if (checks.accepts(write.field, write, write.message, write.start, write.end))
+      this.#accept(write);
+    else this.#unlink(write);
   }
 
-  /** A write is estimated late, because the writes before it may fill or empty its ranges. */
-  #estimateFirst({ writes }: Connection): Write | undefined {
-    const write = writes.peek();
-    if (write?.estimateMs === 0)
-      write.setEstimate(this.#cost.estimate(write.field, write.message, write.start, write.end));
+  #accept(write: ClientWrite): void {
+    const { connection } = write;
+    assert(write === connection.firstUnchecked, "a write was accepted before an earlier one");
+    this.withoutSpace.delete(write);
+    write.state = "accepted";
+    count(write, 1, this.accepted);
+    connection.firstUnchecked = write.next;
+    if (write === connection.first) this.#dependencies.shares.add(connection);
+  }
+
+  #link(write: ClientWrite): void {
+    const { connection } = write;
+    write.previous = connection.last;
+    if (connection.last) connection.last.next = write;
+    connection.last = write;
+    connection.first ??= write;
+    connection.firstUnchecked ??= write;
+  }
+
+  #unlink(write: ClientWrite): ClientWrite {
+    const { connection, previous, next, state } = write;
+    if (state === "left") return write;
+    assert(write.holds === 0 || write.cancelled, "a held write has lost its place");
+    if (previous) previous.next = next;
+    else connection.first = next;
+    if (next) next.previous = previous;
+    else connection.last = previous;
+    if (connection.firstUnchecked === write) connection.firstUnchecked = next;
+    if (state !== "new") count(write, -1, this.queued, connection, connection.caller);
+    if (state === "accepted") count(write, -1, this.accepted);
+    this.#held.delete(write.call);
+    this.withoutSpace.delete(write);
+    write.previous = write.next = undefined;
+    write.state = "left";
     return write;
   }
-
-  #count({ connection: { caller }, start, end }: Write, sign: 1 | -1): void {
-    this.length += sign;
-    this.bytes += sign * (end - start);
-    caller.length += sign;
-    caller.bytes += sign * (end - start);
-  }
-
-  #callerOf(name: string): Caller {
-    let caller = this.#callers.get(name);
-    if (caller === undefined) {
-      const shares = new ShareQueue<Connection>();
-      caller = {
-        start: 0,
-        finish: 0,
-        excess: noExcess(),
-        lastUsedMs: 0,
-        shares,
-        length: 0,
-        bytes: 0,
-      };
-      this.#callers.set(name, caller);
-    }
-    return caller;
-  }
 }
 
-/** Returns the cost with which a waiting flow has taken its place. */
-function queuedCostOf({ start, finish }: Share): number {
-  return finish - start;
-}
-
-function noExcess(): Excess {
-  return { nothing: 0, values: undefined, ranges: undefined };
+function count(
+  { start, end }: ClientWrite,
+  sign: 1 | -1,
+  ...totals: { length: number; bytes: number }[]
+): void {
+  for (const total of totals) {
+    total.length += sign;
+    total.bytes += sign * (end - start);
+  }
 }

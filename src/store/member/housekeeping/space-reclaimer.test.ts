@@ -9,6 +9,7 @@ import {
   MemberWorld,
   Outcomes,
   proposeAll,
+  proposeAsClient,
   putCommand,
   turns,
 } from "../testing/member-world.ts";
@@ -18,7 +19,7 @@ const value = (size = 10_000) => randomBytes(size).toString("latin1");
 
 async function open(options: Partial<MemberOptions> = {}) {
   const world = new MemberWorld(1, { quotaBytes, compactsWhenFull: true, ...options });
-  await world.open();
+  proposeAsClient(await world.open(), CommandField.put, CommandField.deleteRange);
   onTestFinished(() => world.close());
   /** Lets time pass only while `work` is slow to settle, so that writes outrun the background work. */
   const settle = async <Result>(work: Promise<Result>): Promise<Result> => {
@@ -91,7 +92,7 @@ test.each(["close", "crash"] as const)(
     expect(world.replica.alarms()).toHaveLength(1);
     await world[stop]();
     Object.assign(world.options, { compactsWhenFull: true });
-    await world.open();
+    proposeAsClient(await world.open(), CommandField.put, CommandField.deleteRange);
     await fill(() => "page");
     expect(world.replica.alarms()).toEqual([]);
   },

@@ -7,8 +7,8 @@
 //    space has been used. The size of the history is unknown, and this rule needs no estimate of it.
 //    If a compaction frees little, the next ones follow ever more closely. If live data is what grows,
 //    the recent history still survives for watchers and paged reads.
-// 2. While writes are held. A write that does not fit waits here instead of being refused, and so do
-//    the writes behind it, which keeps their order. The history is halved until it fits.
+// 2. While writes wait for space in their queues (admission/write-queues.ts). The history is halved until
+//    they fit. All later writes wait too, because they would otherwise take the space and add history.
 //
 // Invariant: a write is refused for lack of space only after all history is gone, or if compaction
 // fails. The refusal raises no alarm, so deleting keys is all that the next write needs. The alarms
@@ -23,21 +23,18 @@ import { delay } from "../../../io/time/delay.ts";
 import { type EtcdError, EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
 import { AlarmRequest, CompactionRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
+import type { WriteQueues } from "../admission/write-queues.ts";
 import { type Alarm, AlarmType } from "../apply/alarm-set.ts";
 import { CommandField } from "../apply/command-field.ts";
 import { costOf, Quota } from "../apply/quota.ts";
 import type { StateMachine } from "../apply/state-machine.ts";
 import type { DiskHeadroom } from "../disk/disk-headroom.ts";
-import type { Proposer } from "../loop/proposals.ts";
 import type { Replication } from "../loop/replication.ts";
 import type { Membership } from "../membership/membership.ts";
 
 export interface SpaceReclaimerOptions {
   readonly memberId: bigint;
   readonly quotaBytes: number;
-  /** These limit the writes that are held while space is being reclaimed. */
-  readonly maxPendingProposals: number;
-  readonly maxPendingBytes: number;
 }
 
 export interface SpaceReclaimerDependencies {
@@ -51,11 +48,10 @@ export interface SpaceReclaimerDependencies {
 
 /** A member whose space can be reclaimed. `Replica` describes the methods. */
 export interface Reclaimable extends Replication {
+  readonly writeQueues: Pick<WriteQueues, "withoutSpace" | "reviewSpace">;
   whenCompacted(): Promise<void>;
   defragment(): Promise<void>;
 }
-
-type Write = Parameters<Replication["propose"]>;
 
 /** Background compactions begin at this share of the quota, or of the space that the disk allows. */
 const nearlyFullShare = 0.8;
@@ -73,24 +69,13 @@ const minGarbageShare = 0.02;
 /** Removed files return their space gradually. */
 const removalMs = 200;
 
-const writeFields: ReadonlySet<CommandField> = new Set([
-  CommandField.put,
-  CommandField.deleteRange,
-  CommandField.txn,
-  CommandField.leaseGrant,
-  CommandField.leaseRevoke,
-]);
-
 export class SpaceReclaimer {
   readonly #replica: Reclaimable;
   readonly #options: SpaceReclaimerOptions;
   readonly #dependencies: SpaceReclaimerDependencies;
   readonly #quota: Quota;
-  /** Bounded like the pending proposals. Further writes fail with "too many requests". */
-  #held: { readonly write: Write; readonly deadlineMs: number }[] = [];
-  #heldBytes = 0;
-  /** The proposer of the write that was released last, since the current step began. */
-  #released: Proposer | undefined;
+  /** True if a write has been let through since the current step began. */
+  #hasReleased = false;
   /** The lowest usage since the last step. */
   #floorBytes = 0;
   #isRunning = false;
@@ -106,27 +91,18 @@ export class SpaceReclaimer {
     this.#quota = new Quota(options.quotaBytes, dependencies.store);
   }
 
-  /** Returns true if the write has to wait. It is then proposed again later, or failed. */
-  holds(...[field, proposer, message, start, end, principal]: Write): boolean {
-    if (!proposer || !writeFields.has(field) || this.#dependencies.store.unapplied) return false;
-    if (this.#held.length === 0 && this.#fits(field, message, start, end)) return false;
-    const { maxPendingProposals, maxPendingBytes } = this.#options;
-    if (this.#held.length >= maxPendingProposals || this.#heldBytes >= maxPendingBytes) {
-      proposer.fail(EtcdErrors.tooManyRequests.code, EtcdErrors.tooManyRequests.message);
-      return true;
-    }
-    const copy = Buffer.from(message.subarray(start, end));
-    const deadlineMs = this.#dependencies.clock.now() + maxHoldMs;
-    this.#held.push({ write: [field, proposer, copy, 0, copy.length, principal], deadlineMs });
-    this.#heldBytes += copy.length;
-    void this.#run(0);
-    return true;
+  /** Returns true if a client's command has to wait for space. */
+  delays(field: CommandField, message: Uint8Array, start: number, end: number): boolean {
+    if (field === CommandField.compaction || this.#dependencies.store.unapplied) return false;
+    const waits = this.#isHolding || !this.#fits(field, message, start, end);
+    this.#hasReleased ||= !waits;
+    return waits;
   }
 
   tick(): void {
     const { store, headroom } = this.#dependencies;
     // A long step frees space well before it ends.
-    if (this.#held.length > 0) this.#release(undefined);
+    this.#release(undefined);
     const { usedBytes, maxBytes } = this.#quota;
     const { totalBytes, inUseBytes } = store.size();
     const limitBytes = Math.min(
@@ -139,12 +115,16 @@ export class SpaceReclaimer {
     this.#floorBytes = Math.min(this.#floorBytes, usedBytes);
     const growthBytes = Math.max(0, Math.min((limitBytes - this.#floorBytes) / 4, markBytes / 8));
     const isDue = usedBytes > Math.max(markBytes, this.#floorBytes + growthBytes);
-    if (isDue || this.#ownAlarm()) void this.#run(isDue ? this.#middleRevision : 0);
+    if (isDue || this.#ownAlarm()) void this.run(isDue ? this.#middleRevision : 0);
   }
 
   /** Fails the held writes. */
   stop(): void {
     this.#release(EtcdErrors.stopped);
+  }
+
+  get #isHolding(): boolean {
+    return this.#replica.writeQueues.withoutSpace.size > 0;
   }
 
   get #middleRevision(): number {
@@ -170,13 +150,13 @@ export class SpaceReclaimer {
   }
 
   /** Runs steps until `goalRevision` is compacted and no write is held. */
-  async #run(goalRevision: number): Promise<void> {
+  async run(goalRevision: number): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;
     const { store } = this.#dependencies;
     let goal = goalRevision;
     for (let stride = firstStepRevisions; ; stride *= 2) {
-      const limit = this.#held.length > 0 ? Number.POSITIVE_INFINITY : goal;
+      const limit = this.#isHolding ? Number.POSITIVE_INFINITY : goal;
       const verdict = await this.#step(Math.min(limit, store.compactRevision + stride)).catch(
         (error: unknown) => (error instanceof StatusError ? error : EtcdErrors.noSpace),
       );
@@ -184,7 +164,7 @@ export class SpaceReclaimer {
       // A step that can do nothing must not keep the event loop from running.
       await new Promise((resolve) => setImmediate(resolve));
       if (verdict || store.unapplied || store.compactRevision >= goal) goal = 0;
-      if (goal === 0 && this.#held.length === 0) break;
+      if (goal === 0 && !this.#isHolding) break;
     }
     this.#floorBytes = this.#quota.usedBytes;
     this.#isRunning = false;
@@ -194,7 +174,7 @@ export class SpaceReclaimer {
   async #step(maxRevision: number): Promise<EtcdError | undefined> {
     const { store, headroom, clock, logger } = this.#dependencies;
     const replica = this.#replica;
-    this.#released = undefined;
+    this.#hasReleased = false;
     const alarm = this.#ownAlarm();
     if (alarm) {
       const request = { action: 2, memberID: alarm.memberId, alarm: alarm.type } as AlarmRequest;
@@ -216,8 +196,9 @@ export class SpaceReclaimer {
     if (store.isDirty || store.pendingCompactions > 0) await replica.whenCompacted();
     await headroom.measure();
     const { totalBytes, inUseBytes } = store.size();
-    const next = this.#held[0]?.write[2];
-    if (next && !headroom.hasRoom(next.length) && inUseBytes < (1 - minGarbageShare) * totalBytes) {
+    const [next] = replica.writeQueues.withoutSpace;
+    const lacksDisk = next && !headroom.hasRoom(next.end - next.start);
+    if (lacksDisk && inUseBytes < (1 - minGarbageShare) * totalBytes) {
       // A failure leaves the disk full, which is what the write then reports.
       await replica.defragment().catch(() => {});
       await delay(clock, removalMs);
@@ -225,29 +206,21 @@ export class SpaceReclaimer {
     }
     const hasHistory =
       store.compactRevision < store.currentRevision || store.pendingCompactions > 0;
-    return hasHistory || this.#released ? undefined : EtcdErrors.noSpace;
+    return hasHistory || this.#hasReleased ? undefined : EtcdErrors.noSpace;
   }
 
-  /** Proposes the held writes in order. One that does not fit fails with `verdict`, or keeps waiting. */
+  /** Releases the held writes. One that does not fit fails with `verdict`, or keeps waiting. */
   #release(verdict: EtcdError | undefined): void {
     const { clock, headroom } = this.#dependencies;
-    // `holds` lets a write that fits pass only while the queue is empty.
-    const held = this.#held.splice(0);
-    for (const [at, { write, deadlineMs }] of held.entries()) {
-      const [field, proposer, message, start, end] = write;
-      const isLate = proposer?.cancelled || clock.now() >= deadlineMs;
-      const error = isLate ? EtcdErrors.timeout : verdict;
-      if (!isLate && this.#fits(field, message, start, end)) {
-        this.#released = proposer;
-        this.#replica.propose(...write);
-      } else if (error) {
-        if (error === EtcdErrors.noSpace && !headroom.hasRoom(end)) headroom.onRefused();
-        proposer?.fail(error.code, error.message);
-      } else {
-        this.#held = [...held.slice(at), ...this.#held];
-        return;
-      }
-      this.#heldBytes -= end;
-    }
+    this.#replica.writeQueues.reviewSpace(
+      ({ field, message, start, end, cancelled, arrivedMs }) => {
+        if (cancelled || clock.now() >= arrivedMs + maxHoldMs) return EtcdErrors.timeout;
+        const fits = this.#fits(field, message, start, end);
+        this.#hasReleased ||= fits;
+        if (fits) return "fits";
+        if (verdict === EtcdErrors.noSpace && !headroom.hasRoom(end - start)) headroom.onRefused();
+        return verdict ?? "waits";
+      },
+    );
   }
 }

@@ -17,6 +17,7 @@ import type { PeerHealth } from "../../peer/types.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { RaftStatus, SoftState } from "../../raft/ready.ts";
 import { WalFullError, type WalRefusedError } from "../../wal/errors.ts";
+import type { WriteChecks, WriteQueues } from "../admission/write-queues.ts";
 import type { Alarm } from "../apply/alarm-set.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
 import { CommandField } from "../apply/command-field.ts";
@@ -59,6 +60,7 @@ export class MemberReplica implements Replica {
   readonly diskProbe: ReplicaDependencies["diskProbe"];
   readonly membership: Membership;
   readonly service: ServiceState;
+  readonly writeQueues: WriteQueues;
   readonly donor: Donor;
   readonly repairParts: RepairParts;
   readonly #options: ReplicaOptions;
@@ -110,6 +112,7 @@ export class MemberReplica implements Replica {
       peers: () => this.peers(),
     });
     this.#pipeline = createPipeline(options, dependencies, {
+      checks: this.#checks,
       onTick: (hasTimedOut) => {
         this.#leadership.onTick(hasTimedOut);
         this.#control.tick();
@@ -129,6 +132,7 @@ export class MemberReplica implements Replica {
       onLogRefused: (error) => this.#onLogRefused(error),
       onFailed: (error) => this.fail(error),
     });
+    this.writeQueues = this.#pipeline.writes.queues;
     this.#proposals = this.#pipeline.proposals;
     this.#reads = this.#pipeline.reads;
     this.#loop = this.#pipeline.loop;
@@ -238,15 +242,7 @@ export class MemberReplica implements Replica {
     end: number,
     principal?: AuthInfo,
   ): void {
-    if (this.#housekeeping.reclaimer?.holds(field, proposer, message, start, end, principal))
-      return;
-    const refusal =
-      (proposer ? this.#outage(proposer) : this.#outageOfInternal(field)) ??
-      this.#refusal() ??
-      this.#admission.refusal(field, message, start, end);
-    if (refusal) return proposer && this.#control.refuse(proposer, refusal);
     this.#pipeline.writes.add(field, proposer, message, start, end, principal);
-    this.#loop.queueRun();
   }
 
   proposeAsync(
@@ -402,6 +398,21 @@ export class MemberReplica implements Replica {
     this.#raw.transferLeader(id);
     this.#loop.queueRun();
   }
+
+  readonly #checks: WriteChecks = {
+    waitsForSpace: (field, message, start, end) =>
+      this.#housekeeping.reclaimer?.delays(field, message, start, end) === true,
+    reclaimSpace: () => void this.#housekeeping.reclaimer?.run(0),
+    accepts: (field, proposer, message, start, end) => {
+      const refusal =
+        (proposer ? this.#outage(proposer) : this.#outageOfInternal(field)) ??
+        this.#refusal() ??
+        this.#admission.refusal(field, message, start, end);
+      if (!refusal) this.#loop.queueRun();
+      else if (proposer) this.#control.refuse(proposer, refusal);
+      return refusal === undefined;
+    },
+  };
 
   #outage(call: RefusableCall): EtcdError | undefined {
     if (this.isStopped) return EtcdErrors.stopped;

@@ -3,6 +3,7 @@
 
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { FairWrites } from "../admission/fair-writes.ts";
+import type { WriteChecks } from "../admission/write-queues.ts";
 import { RequestIds } from "../apply/request-id.ts";
 import { hungDiskError } from "../disk/disk-health.ts";
 import { Handover, type HandoverDependencies } from "../leadership/handover.ts";
@@ -36,6 +37,7 @@ export type PipelineHandler = Omit<
   Pick<ApplierDependencies, "onApplied"> & {
     /** Called whenever the timer for ticks has woken the member. */
     onTimer(): void;
+    readonly checks: WriteChecks;
   };
 
 export function createPipeline(
@@ -94,9 +96,17 @@ export function createPipeline(
       },
     },
   });
-  const writes = new FairWrites(options, { ...dependencies, proposals, applier, poll, loop });
+  const { checks } = handler;
+  const writes = new FairWrites(options, {
+    ...dependencies,
+    checks,
+    proposals,
+    applier,
+    poll,
+    loop,
+  });
   applier.hasWaitingWrites = () => writes.waiting > 0;
-  dependencies.headroom.pendingBytes = () => proposals.pendingBytes + writes.waitingBytes;
+  dependencies.headroom.pendingBytes = () => proposals.pendingBytes + writes.queues.accepted.bytes;
   store.flushRefusal = () => flushRefusal(loop, dependencies.raw);
   const { lateReplies } = applier;
   const drain = new ProposalDrain(options, {

@@ -10,6 +10,7 @@ import type { Store } from "../../mvcc/store.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { RaftStatus } from "../../raft/ready.ts";
+import type { WriteHolds } from "../admission/write-queues.ts";
 import type { Alarm } from "../apply/alarm-set.ts";
 import type { Reconfigurer } from "../cluster/reconfigurer.ts";
 import type { ScrubResult } from "../damage/scrubber.ts";
@@ -47,6 +48,7 @@ export interface Replica extends Replication {
   readonly watchHub: WatchHub;
   /** Users, roles and permissions as of the last applied command. */
   readonly auth: AuthStore;
+  readonly writeQueues: WriteHolds;
 
   /** Resolves when all requested compactions have finished and their deletions are on disk. */
   whenCompacted(): Promise<void>;

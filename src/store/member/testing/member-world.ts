@@ -268,6 +268,15 @@ export function proposeAll(
   }
 }
 
+/** Makes the member take all further proposals of these types for one client's. Its own never wait. */
+export function proposeAsClient(replica: MemberReplica, ...fields: CommandField[]): void {
+  const propose = replica.propose.bind(replica);
+  replica.propose = (field, call, ...command) => {
+    if (call && fields.includes(field)) Object.assign(call, { peer: { address: "client:1" } });
+    propose(field, call, ...command);
+  };
+}
+
 export type Command = [CommandField, Uint8Array];
 
 export function putCommand(

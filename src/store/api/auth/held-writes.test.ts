@@ -1,13 +1,15 @@
 // Tests that a write keeps its place on its connection while its token is being verified.
 
-import { setImmediate } from "node:timers/promises";
-import { expect, test } from "vitest";
-import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
-import { AuthGuard } from "../auth/auth-guard.ts";
-import { WriteOrder } from "./write-order.ts";
+import { expect, onTestFinished, test } from "vitest";
+import { MemberWorld, putCommand } from "../../member/testing/member-world.ts";
+import { AuthGuard } from "./auth-guard.ts";
 
-function start() {
-  const order = new WriteOrder();
+async function start() {
+  const world = new MemberWorld();
+  const replica = await world.open();
+  onTestFinished(() => world.close());
+  const pass = () => world.pass(50);
+  const order = replica.writeQueues;
   const tokens = new Map<unknown, Promise<void>>();
   const callers = {
     isUndecided: tokens.has.bind(tokens),
@@ -22,8 +24,8 @@ function start() {
   ) => {
     const method = { path: `/etcdserverpb.${rpc}` } as never;
     const fail = () => events.push(`${name} failed`);
-    const fields = { method, stream: { session }, cancelled: false, fail };
-    const call = Object.setPrototypeOf(fields, ServerCallBase.prototype);
+    const reply = () => events.push(name);
+    const call = { method, peer: { address: `host:${session}` }, cancelled: false, reply, fail };
     let settle = (_?: Error) => {};
     const verify = () =>
       new Promise<void>((resolve, reject) => {
@@ -32,22 +34,27 @@ function start() {
     if (isNew) tokens.set(call, verify());
     const handler = () => {
       onServe();
-      events.push(name);
+      const [field, message] = putCommand(name, "");
+      if (rpc === "KV/Range") reply();
+      else replica.propose(field, call, message, 0, message.length);
     };
-    guard.wrapUnary(method, order.wrapUnary(method, handler))(call, Buffer.alloc(0), 0, 0);
+    guard.wrapUnary(method, handler)(call as never, Buffer.alloc(0), 0, 0);
     return {
       call,
-      decide: (error?: Error) => setImmediate(settle(error)),
-      cancel: () => Object.assign(call, { cancelled: true }).onCancel?.(),
+      decide: (error?: Error) => {
+        settle(error);
+        return pass();
+      },
+      cancel: () => Object.assign(call, { cancelled: true }),
     };
   };
-  return { order, events, send };
+  return { order, events, send, pass };
 }
 
-test.each(["KV/Put", "KV/DeleteRange", "KV/Txn", "Lease/LeaseRevoke"])(
+test.each(["KV/Put", "KV/DeleteRange", "KV/Txn", "Lease/LeaseGrant", "Lease/LeaseRevoke"])(
   "%s keeps its place, whichever token is verified first",
   async (rpc) => {
-    const { events, send } = start();
+    const { events, send, pass } = await start();
     const a = send("a", { rpc, isNew: true });
     send("b", { rpc });
     await send("c", { rpc, isNew: true }).decide();
@@ -57,22 +64,25 @@ test.each(["KV/Put", "KV/DeleteRange", "KV/Txn", "Lease/LeaseRevoke"])(
     expect(events.join("")).toBe("abc");
     await d.decide();
     send("f", { rpc });
+    await pass();
     expect(events.join("")).toBe("abcdef");
   },
 );
 
-test("reads and other connections neither wait nor hold up a write", () => {
-  const { events, send } = start();
+test("reads and other connections neither wait nor hold up a write", async () => {
+  const { events, send, pass } = await start();
   send("held read", { rpc: "KV/Range", isNew: true });
   send("a");
+  await pass();
   send("held write", { isNew: true });
   send("b", { rpc: "KV/Range" });
   send("c", { session: 2 });
+  await pass();
   expect(events.join("")).toBe("abc");
 });
 
 test("failed and cancelled writes give up their places", async () => {
-  const { events, send } = start();
+  const { events, send } = await start();
   const a = send("a", { isNew: true });
   const b = send("b", { isNew: true });
   const c = send("c", { isNew: true, onServe: () => expect.fail("invalid token") });
@@ -80,17 +90,18 @@ test("failed and cancelled writes give up their places", async () => {
   send("e");
   b.cancel();
   await Promise.all([a.decide(new Error("queue is full")), b.decide(), c.decide()]);
-  expect(events).toEqual(["a failed", "c failed", "e"]);
+  expect(events.sort()).toEqual(["a failed", "b failed", "c failed", "d failed", "e"]);
 });
 
 test("a large transaction keeps its place from its token's verification to the end of its check", async () => {
-  const { order, events, send } = start();
+  const { order, events, send, pass } = await start();
   const a = send("a", { isNew: true });
   const b = send("b", { isNew: true, onServe: (): void => void order.hold(b.call) });
-  const c = send("c", { onServe: (): void => order.release(c.call) });
+  send("c");
   send("d");
   await Promise.all([a.decide(), b.decide()]);
-  expect(events.join("")).toBe("ab");
+  expect(events.join("")).toBe("a");
   order.release(b.call);
+  await pass();
   expect(events.join("")).toBe("abcd");
 });
