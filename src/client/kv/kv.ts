@@ -142,6 +142,8 @@ export class Kv {
     // Reads keep passing while the put waits for earlier ones, whose schemas may read its key.
     using _ = { [Symbol.dispose]: caller.order.delay(turn, "schema") };
     const checked = caller.waitFor("the schema", remaining(), check);
+    // An embedded store answers the schema's read in its next slice, which an overdue timer would precede.
+    await Promise.race([checked, new Promise(setImmediate)]);
     const value = await checked.finally(caller.stallWhileWaiting(turn, "schema", "line"));
     await caller.waitForTurn(turn, remaining());
     return toBytes(value);

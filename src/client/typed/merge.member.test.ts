@@ -162,6 +162,22 @@ test("a put with an asynchronous schema keeps its place among plain writes", asy
   expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
 });
 
+test("a schema that reads the embedded store keeps its place although the process is paused", async () => {
+  const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+  const view = client.typed(
+    "",
+    Seat.refine(() => client.count("x").then(() => true)),
+  );
+  // The channel's slice runs out, and the timers are due before its next one.
+  await new Promise(setImmediate);
+  await client.count("x");
+  pause();
+  const calls = [view.put("a", ann), client.put("c", "1")] as const;
+  process.nextTick(pause);
+  const [first, second] = await Promise.all(calls);
+  expect(first.revision).toBeLessThan(second.revision);
+});
+
 test("a schema can read a key that a later call writes", async () => {
   const exists = async () => (await client.count("x")) + (await client.count("y")) > 0;
   const view = client.typed("", Seat.refine(exists));
