@@ -6,7 +6,7 @@ import { byLength, isLong, isShort } from "../../test/support/length.ts";
 import { lastTestedSeed } from "../tested-seeds.ts";
 import { runClientSeed } from "./client-world.ts";
 
-const maxSeeds = byLength({ short: 1, full: 5, long: lastTestedSeed.client });
+const maxSeeds = byLength({ short: 1, full: 10, long: lastTestedSeed.client });
 
 it.skipIf(isShort).each(isLong ? [1, 9] : [9])(
   "produces the same run each time for seed %i",
