@@ -15,6 +15,7 @@ describe.each(["unary", "streaming"])("a held %s call that needs the root role",
     let cancel = (): unknown => Object.assign(call, { cancelled: true });
     if (kind === "unary") {
       const method = { path: "/etcdserverpb.Maintenance/Defragment" };
+      Object.assign(call, { method });
       guard.wrapUnary(method as never, serve)(call as never, Buffer.alloc(0), 0, 0);
     } else {
       const method = { path: "/etcdserverpb.Maintenance/Snapshot" };
