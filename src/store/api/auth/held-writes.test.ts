@@ -1,6 +1,7 @@
 // Tests that a write keeps its place on its connection while its token is being verified.
 
 import { expect, onTestFinished, test } from "vitest";
+import { CommandField } from "../../member/apply/command-field.ts";
 import { MemberWorld, putCommand } from "../../member/testing/member-world.ts";
 import { AuthGuard } from "./auth-guard.ts";
 
@@ -15,17 +16,18 @@ async function start() {
     isUndecided: tokens.has.bind(tokens),
     whenDecided: tokens.get.bind(tokens),
     requireUser() {},
+    requireRoot() {},
   };
   const guard = new AuthGuard(callers as never, order);
   const events: string[] = [];
   const send = (
     name: string,
-    { rpc = "KV/Put", isNew = false, session = 1, onServe = () => {} } = {},
+    { rpc = "KV/Put", isNew = false, address = "host:1", onServe = () => {} } = {},
   ) => {
     const method = { path: `/etcdserverpb.${rpc}` } as never;
     const fail = () => events.push(`${name} failed`);
     const reply = () => events.push(name);
-    const call = { method, peer: { address: `host:${session}` }, cancelled: false, reply, fail };
+    const call = { method, peer: { address }, cancelled: false, reply, fail };
     let settle = (_?: Error) => {};
     const verify = () =>
       new Promise<void>((resolve, reject) => {
@@ -36,6 +38,8 @@ async function start() {
       onServe();
       const [field, message] = putCommand(name, "");
       if (rpc === "KV/Range") reply();
+      else if (rpc === "KV/Compact")
+        replica.propose(CommandField.compaction, call, Buffer.of(8, 1), 0, 2);
       else replica.propose(field, call, message, 0, message.length);
     };
     guard.wrapUnary(method, handler)(call as never, Buffer.alloc(0), 0, 0);
@@ -76,9 +80,28 @@ test("reads and other connections neither wait nor hold up a write", async () =>
   await pass();
   send("held write", { isNew: true });
   send("b", { rpc: "KV/Range" });
-  send("c", { session: 2 });
+  send("c", { address: "host:2" });
   await pass();
   expect(events.join("")).toBe("abc");
+});
+
+test.each(["unix:", "127.0.0.1:0"])(
+  "connections that share the address %s do not wait for each other",
+  async (address) => {
+    const { events, send, pass } = await start();
+    send("held write", { address, isNew: true });
+    send("a", { address });
+    await pass();
+    expect(events).toEqual(["a"]);
+  },
+);
+
+test("a compaction does not wait for a held write", async () => {
+  const { events, send, pass } = await start();
+  send("held write", { isNew: true });
+  send("a", { rpc: "KV/Compact" });
+  await pass();
+  expect(events).toEqual(["a"]);
 });
 
 test("failed and cancelled writes give up their places", async () => {

@@ -116,6 +116,7 @@ export class CallerFlow extends Flow {
 export class Connection extends Flow {
   first: ClientWrite | undefined = undefined;
   firstUnchecked: ClientWrite | undefined = undefined;
+  firstHeld: ClientWrite | undefined = undefined;
   last: ClientWrite | undefined = undefined;
   isChecking = false;
   caller: CallerFlow;

@@ -2,6 +2,7 @@
 // connections of a caller get equal parts of its share. Opening more connections under one name
 // therefore gains nothing, and programs on one host are still kept apart.
 
+import type { CallerPeer } from "./caller.ts";
 import { CallerFlow, type ClientWrite, Connection } from "./client-write.ts";
 import type { CostHistory } from "./cost-history.ts";
 import { type Share, ShareQueue } from "./share-queue.ts";
@@ -11,7 +12,7 @@ import type { WriteCost } from "./write-cost.ts";
 const idleMs = 5000;
 
 export class FairShares {
-  readonly connections = new Map<string, Connection>();
+  readonly connections = new Map<string | CallerPeer, Connection>();
   readonly #callers = new Map<string, CallerFlow>();
   readonly #shares = new ShareQueue<CallerFlow>();
   readonly #cost: WriteCost;
@@ -28,10 +29,11 @@ export class FairShares {
     return this.#shares.first?.shares.first?.first;
   }
 
-  connectionOf(address: string): Connection {
-    if (!this.connections.has(address))
-      this.connections.set(address, new Connection(this.#callerOf("")));
-    return this.connections.get(address) as Connection;
+  /** The clients of a Unix socket or an embedded store have no port, so only their objects differ. */
+  connectionOf(peer: CallerPeer): Connection {
+    const key = /:0?$/.test(peer.address) ? peer : peer.address;
+    if (!this.connections.has(key)) this.connections.set(key, new Connection(this.#callerOf("")));
+    return this.connections.get(key) as Connection;
   }
 
   /** A connection that serves several users changes its caller only while no write counts against that. */
@@ -66,8 +68,8 @@ export class FairShares {
 
   forgetIdle(nowMs: number): void {
     if (nowMs - this.#sweptMs < idleMs) return;
-    for (const [address, { first, lastUsedMs }] of this.connections)
-      if (!first && lastUsedMs < this.#sweptMs) this.connections.delete(address);
+    for (const [key, { first, lastUsedMs }] of this.connections)
+      if (!first && lastUsedMs < this.#sweptMs) this.connections.delete(key);
     for (const [name, { length, lastUsedMs }] of this.#callers)
       if (length === 0 && lastUsedMs < this.#sweptMs) this.#callers.delete(name);
     this.#sweptMs = nowMs;

@@ -18,6 +18,7 @@
 // While nothing waits, a cheap write allocates nothing here, and its caller is not looked up. Its cost is
 // added to that of the next tracked write, which releases both.
 
+import type { Logger } from "../../../base/log/logger.ts";
 import type { Counter } from "../../../base/metrics/instruments.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
@@ -41,6 +42,7 @@ export interface FairWritesOptions {
 
 export interface FairWritesDependencies extends WriteCostDependencies {
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly checks: WriteChecks;
   readonly raw: { readonly term: number };
   readonly proposals: Pick<Proposals, "addCommand" | "hasCapacity" | "pending" | "pendingBytes">;
@@ -121,7 +123,10 @@ export class FairWrites {
     const isUntracked = estimate?.reads === "nothing" && this.#addsUntracked(estimate.estimateMs);
     if (isUntracked || !isWrite || call.peer === undefined)
       return proposals.addCommand(field, call, message, start, end, principal);
-    const write = this.queues.writeOf(call, call.peer);
+    // A compaction needs a share but no order, and may free the space that earlier writes wait for.
+    const isCompaction = field === CommandField.compaction;
+    const source = isCompaction ? { address: `${call.peer.address}/compactions` } : call.peer;
+    const write = this.queues.writeOf(call, source);
     write.field = field;
     write.message = message;
     write.start = start;

@@ -3,6 +3,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { assert } from "../../../base/assert.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { CostHistory } from "./cost-history.ts";
 import { FairShares } from "./fair-shares.ts";
@@ -44,6 +45,7 @@ class World {
   readonly calls: Call[] = [];
   readonly proposed: Call[] = [];
   readonly held: Call[] = [];
+  readonly logged: unknown[] = [];
   readonly shares = new FairShares(
     { estimate: () => ({ estimateMs: 1, reads: "nothing" }) } as never,
     new CostHistory(),
@@ -52,6 +54,7 @@ class World {
   readonly queues: WriteQueues = new WriteQueues({
     clock: { now: () => 0 } as never,
     shares: this.shares,
+    logger: { error: (_, fields) => this.logged.push(fields?.error) },
     onChecked() {},
     checks: {
       reclaimSpace() {},
@@ -67,7 +70,7 @@ class World {
   });
 
   arrive(kind: Kind, choice: number) {
-    const call = new Call(kind, `host${choice % 2}:${choice % 3}`);
+    const call = new Call(kind, `host${choice % 2}:${1 + (choice % 3)}`);
     this.calls.push(call);
     call.onFailed = () => kind !== "plain" && this.arrive("plain", choice);
     if (kind !== "held" && kind !== "abandoned") return this.#push(call);
@@ -147,4 +150,20 @@ test("releases a long run of holds without recursion", () => {
   for (const call of others) queues.hold(call, () => queues.release(call));
   queues.release(first!);
   expect([queues.hasUnchecked, others.flatMap(({ outcomes }) => outcomes)]).toEqual([false, []]);
+});
+
+test("validates a transaction, which may only read, while an earlier write waits for space", () => {
+  const world = new World();
+  for (const kind of ["large", "abandoned", "plain", "held"] as const) world.arrive(kind, 0);
+  expect(world.held).toEqual([world.calls[1]]);
+  world.act("release", 0);
+  expect(world.held).toEqual([world.calls[3]]);
+});
+
+test("logs an exception in a check, and lets a failed assertion propagate", () => {
+  const world = new World();
+  world.arrive("throws", 0);
+  expect(world.logged).toEqual([new Error("the command is malformed")]);
+  const call = new Call("held", "host:1");
+  expect(() => world.queues.hold(call, () => assert(false, "a bug"))).toThrow("a bug");
 });

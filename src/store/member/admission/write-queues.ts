@@ -7,6 +7,8 @@
 // The first unchecked write waits for its token, its validation and space, and is then accepted or
 // refused. The first accepted write waits for its share (fair-shares.ts). With one position instead of
 // two, a flood would delay refusals, and the disk's headroom would not be charged for the backlog.
+// Large transactions are validated one at a time, at `firstHeld`. That position passes the writes that lack
+// space, because a transaction may turn out to be a read.
 //
 // Invariants:
 //
@@ -20,7 +22,8 @@
 //
 // Every answer and callback may add further writes, so the queue is consistent before each of them.
 
-import { assert } from "../../../base/assert.ts";
+import { AssertionError, assert } from "../../../base/assert.ts";
+import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
@@ -47,6 +50,7 @@ export interface WriteChecks {
 
 export interface WriteQueuesDependencies {
   readonly clock: Clock;
+  readonly logger: Pick<Logger, "error">;
   readonly checks: WriteChecks;
   readonly shares: FairShares;
   onChecked(): void;
@@ -73,12 +77,13 @@ export class WriteQueues {
 
   /**
    * Keeps the place of a call whose command will follow. Each hold needs a `release`, after the command
-   * or instead of it. `onTurn` is called once the earlier writes are checked, which may be at once.
+   * or instead of it. `onTurn` is called once no earlier write is held, which may be at once.
    */
   hold(call: ClientCall & { readonly peer: CallerPeer }, onTurn?: () => void): void {
     const write = this.writeOf(call, call.peer);
     if (write.holds++ === 0) this.#link(write);
     write.onTurn = onTurn;
+    write.connection.firstHeld ??= write;
     this.#held.set(call, write);
     this.#check(write.connection);
   }
@@ -92,9 +97,9 @@ export class WriteQueues {
   }
 
   /** Returns the held write of a call, or a new one that is in no queue. */
-  writeOf(call: ClientCall, { address }: CallerPeer): ClientWrite {
+  writeOf(call: ClientCall, peer: CallerPeer): ClientWrite {
     const { shares, clock } = this.#dependencies;
-    return this.#held.get(call) ?? new ClientWrite(shares.connectionOf(address), call, clock.now());
+    return this.#held.get(call) ?? new ClientWrite(shares.connectionOf(peer), call, clock.now());
   }
 
   /** Queues a write that has got its command. `isAccepted` requires that `hasUnchecked` is false. */
@@ -108,7 +113,8 @@ export class WriteQueues {
 
   /** Removes the write whose turn it is among the shares. */
   shift(write: ClientWrite, costMs: number): void {
-    assert(write.state === "accepted" && !write.previous, "a write has overtaken an earlier one");
+    assert(write.state === "accepted", "a connection competes without an accepted write");
+    assert(!write.previous, "a write has overtaken an earlier one");
     this.#unlink(write);
     this.#dependencies.shares.charge(costMs);
   }
@@ -139,29 +145,44 @@ export class WriteQueues {
     return removed;
   }
 
-  /** Moves `firstUnchecked` to the next write that has to wait. */
+  /** Moves `firstHeld` and `firstUnchecked` to the next writes that have to wait. */
   #check(connection: Connection): void {
     if (connection.isChecking) return;
     const { checks, onChecked } = this.#dependencies;
     connection.isChecking = true;
-    for (let write = connection.firstUnchecked; write; write = connection.firstUnchecked) {
+    for (let write = this.#nextDue(connection); write; write = this.#nextDue(connection)) {
       const { onTurn, field, message, start, end } = write;
       write.onTurn = undefined;
       try {
         if (onTurn) onTurn();
-        else if (write.holds > 0 || this.withoutSpace.has(write)) break;
         else if (checks.waitsForSpace(field, message, start, end)) this.withoutSpace.add(write);
         else this.#acceptOrRefuse(write);
       } catch (error) {
-        // The server fails a call whose handler throws, but this write's handler has returned.
-        if (error instanceof StatusError) write.fail(error.code, error.message);
-        else write.fail(Status.INTERNAL, "internal error");
-        this.#unlink(write);
+        this.#failCheck(write, error);
       }
     }
     connection.isChecking = false;
     onChecked();
     if (this.withoutSpace.size > 0) checks.reclaimSpace();
+  }
+
+  #nextDue(connection: Connection): ClientWrite | undefined {
+    while (connection.firstHeld?.holds === 0) connection.firstHeld = connection.firstHeld.next;
+    const { firstUnchecked, firstHeld } = connection;
+    if (firstUnchecked?.holds === 0 && !this.withoutSpace.has(firstUnchecked))
+      return firstUnchecked;
+    return firstHeld?.onTurn && firstHeld;
+  }
+
+  /** The server fails a call whose handler throws, but this write's handler has returned. */
+  #failCheck(write: ClientWrite, error: unknown): void {
+    if (error instanceof AssertionError) throw error;
+    if (error instanceof StatusError) write.fail(error.code, error.message);
+    else {
+      this.#dependencies.logger.error("the check of a write has failed", { error });
+      write.fail(Status.INTERNAL, "internal error");
+    }
+    this.#unlink(write);
   }
 
   #acceptOrRefuse(write: ClientWrite): void {
@@ -201,6 +222,7 @@ export class WriteQueues {
     if (next) next.previous = previous;
     else connection.last = previous;
     if (connection.firstUnchecked === write) connection.firstUnchecked = next;
+    if (connection.firstHeld === write) connection.firstHeld = next;
     if (state !== "new") count(write, -1, this.queued, connection, connection.caller);
     if (state === "accepted") count(write, -1, this.accepted);
     this.#held.delete(write.call);
