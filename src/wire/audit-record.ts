@@ -22,8 +22,11 @@ export interface AuditRecord {
   readonly operation: string;
   /** It is missing if the member acted on its own. */
   readonly caller?: AuditCaller;
-  /** A call whose result is "unknown" was interrupted, and may have changed or read its keys. */
-  readonly result?: "ok" | "refused" | "failed" | "unknown";
+  /**
+   * A call whose result is "unknown" was interrupted, and may have changed or read its keys. A "repeated"
+   * call changed nothing, and got the reply of a write that its client had sent before.
+   */
+  readonly result?: "ok" | "refused" | "failed" | "unknown" | "repeated";
   readonly error?: string;
   /** The store's revision after the call. */
   readonly revision?: number;

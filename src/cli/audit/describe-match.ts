@@ -13,7 +13,13 @@ import type { AuditCaller, AuditKey } from "../../wire/audit-record.ts";
 
 const maxShownKeys = 10;
 const pastTense = { put: "wrote", delete: "deleted", read: "read", watch: "watched" };
-const failures = { ok: "", refused: "REFUSED", failed: "FAILED", unknown: "RESULT UNKNOWN" };
+const failures = {
+  ok: "",
+  refused: "REFUSED",
+  failed: "FAILED",
+  unknown: "RESULT UNKNOWN",
+  repeated: "REPEATED AFTER A LOST REPLY",
+};
 
 export function describeMatch(match: AuditMatch, query: AuditQuery): string {
   const { record, keys } = match;

@@ -108,7 +108,8 @@ export class AuditSearch {
 
   #follow(record: AuditRecord, keys: readonly AuditKey[]): void {
     const isApplied = hasSucceeded(record);
-    if (!isApplied && record.result !== "unknown") return;
+    // The member that applied a repeated write may have crashed before it wrote its record.
+    if (!isApplied && record.result !== "unknown" && record.result !== "repeated") return;
     for (const entry of keys) {
       if (entry.action !== "put" && entry.action !== "delete") continue;
       if (this.#query.key !== undefined) {

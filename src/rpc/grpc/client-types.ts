@@ -57,6 +57,16 @@ export interface CallOptions {
   readonly onHeaders?: (headers: Metadata) => void;
   /** Called with the trailers before the call settles, even if the call fails. */
   readonly onTrailers?: (trailers: Metadata) => void;
+  /** @internal Only for a unary call without compression. */
+  readonly stamper?: RequestStamper;
+}
+
+/** @internal Adapts a request to each connection on which it is about to be sent. */
+export interface RequestStamper {
+  /** Receives the server's `Http2Options.announce`. A returned status fails the call as unsent. */
+  admit(announcement: Uint8Array | undefined): { code: StatusCode; message: string } | undefined;
+  /** Returns the message to send instead, if any. */
+  stamp(source: Uint8Array, start: number, end: number): Uint8Array | undefined;
 }
 
 /**

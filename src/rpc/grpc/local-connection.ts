@@ -11,6 +11,8 @@ import type { HeaderList } from "../http2/types.ts";
 export interface LocalConnection {
   /** The client must not have more streams open than this. */
   readonly maxStreams: number;
+  /** See `Http2Options.announce`. */
+  readonly announcement?: Uint8Array;
   /**
    * Starts a call, and passes it `onlyRequest` as its whole input if that is given. The call may end
    * before this returns. A server that takes no calls at present returns the reason instead.
@@ -53,5 +55,5 @@ export interface LocalCallListener {
    * listener may keep these bytes.
    */
   onFrames?(source: Uint8Array, start: number, end: number): void;
-  onEnd(code: StatusCode, message: string, cause?: string): void;
+  onEnd(code: StatusCode, message: string, cause?: string, receipt?: string): void;
 }

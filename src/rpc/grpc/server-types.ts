@@ -2,6 +2,7 @@
 // callbacks and are the hot path. Typed handlers are built on top of them.
 
 import type { StatusCode } from "../../base/status.ts";
+import type { Numbering } from "../../wire/write-numbers.ts";
 import type { HeaderList, Http2Session } from "../http2/types.ts";
 import type { Metadata, MetadataLike } from "./metadata.ts";
 import type {
@@ -79,6 +80,8 @@ export interface ServerCall {
  * `fail`.
  */
 export interface RawUnaryCall extends ServerCall {
+  /** @internal A member sets this for a write that its client has numbered. */
+  numbering?: Numbering | undefined;
   /**
    * Sends the response and ends the call with OK. Does nothing if the call was cancelled. The
    * caller must not modify the bytes afterwards.

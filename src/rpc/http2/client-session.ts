@@ -36,6 +36,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   streamsMax = maxStreamsBeforeSettings;
   ready = false;
   keepsOrder = false;
+  announcement: Uint8Array | undefined = undefined;
   hasAnswered = false;
   farewell: GoAwayInfo | undefined = undefined;
   streamsSucceeded = 0;
@@ -232,6 +233,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     if (settings.maxStreams >= 0) this.streamsMax = settings.maxStreams;
     else if (!this.ready) this.streamsMax = maxStreamId;
     if (settings.keepsOrder === 1) this.keepsOrder = this.options.keepsOrder;
+    if (this.keepsOrder) this.announcement ??= settings.announcement;
     const first = !this.ready;
     this.ready = true;
     if (first) this.#handler.onReady?.(this);

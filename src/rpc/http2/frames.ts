@@ -47,6 +47,8 @@ export const Setting = {
    * not pass through a proxy, which could reorder the requests.
    */
   KEEPS_ORDER: 0xf70d,
+  /** The first of four settings of the same kind, which hold the bytes of `Http2Options.announce`. */
+  ANNOUNCEMENT: 0xf710,
 } as const;
 
 /** Writes a frame header at `at` and returns the offset after it. */

@@ -43,6 +43,7 @@ export const defaultHttp2Options: Required<Http2Options> = {
   streamStallTimeoutMs: 10_000,
   pendingStreamsMax: 10_000,
   keepsOrder: false,
+  announce: () => undefined,
 };
 
 /**
@@ -70,6 +71,7 @@ export const http2OptionRules = new OptionRules<Http2Options>("http2Options", {
     Object.keys(defaultHttp2Options).map((name) => [name, within(0, Number.POSITIVE_INFINITY)]),
   ) as OptionKinds<Http2Options>),
   keepsOrder: { ...Kind.boolean, isInternal: true },
+  announce: { ...Kind.function, isInternal: true },
   maxConcurrentStreams: streamLimit,
   maxFrameBytes: within(defaultFrameBytes, maxFrameBytes),
   streamWindowBytes: within(1, maxWindowBytes),

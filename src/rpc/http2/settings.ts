@@ -23,7 +23,10 @@ export interface PeerSettings {
   windowBytes: number;
   maxHeaderListBytes: number;
   keepsOrder: number;
+  announcement?: Buffer;
 }
+
+const announcedWords = 4;
 
 /** The name of a setting whose value is invalid. */
 export type SettingsFault = "ENABLE_PUSH" | "INITIAL_WINDOW_SIZE" | "MAX_FRAME_SIZE";
@@ -68,6 +71,10 @@ export function readSettings(
       case Setting.MAX_HEADER_LIST_SIZE:
         settings.maxHeaderListBytes = value;
         break;
+      default:
+        if (id < Setting.ANNOUNCEMENT || id >= Setting.ANNOUNCEMENT + announcedWords) break;
+        settings.announcement ??= Buffer.alloc(4 * announcedWords);
+        writeUint32(settings.announcement, 4 * (id - Setting.ANNOUNCEMENT), value);
     }
   }
   return settings;
@@ -78,7 +85,7 @@ export function writeOwnSettings(
   options: Required<Http2Options>,
   isServer: boolean,
 ): void {
-  const payload = Buffer.allocUnsafe(6 * 6);
+  const payload = Buffer.allocUnsafe(6 * (6 + announcedWords));
   let at = 0;
   const put = (id: number, value: number): void => {
     payload.writeUInt16BE(id, at);
@@ -95,5 +102,8 @@ export function writeOwnSettings(
     put(Setting.MAX_FRAME_SIZE, options.maxFrameBytes);
   }
   if (isServer && options.keepsOrder) put(Setting.KEEPS_ORDER, 1);
+  const announcement = options.announce();
+  for (let word = 0; announcement && word < announcedWords; word++)
+    put(Setting.ANNOUNCEMENT + word, announcement.readUInt32BE(4 * word));
   sender.controlFrame(FrameType.SETTINGS, 0, payload, 0, at);
 }

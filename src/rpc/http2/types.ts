@@ -266,6 +266,8 @@ export interface ClientHttp2Session extends Http2Session {
   readonly ready: boolean;
   /** @internal True if both sides have the option `keepsOrder`. */
   readonly keepsOrder?: boolean;
+  /** @internal The server's `Http2Options.announce`. */
+  readonly announcement?: Uint8Array | undefined;
   /** True once the server has started a response on any stream. */
   readonly hasAnswered: boolean;
   /** The server's most recent GOAWAY. It is set before the streams are notified. */
@@ -359,6 +361,8 @@ export interface Http2Options {
    * sends each whole request before it starts the next, so that a small one cannot overtake a large one.
    */
   readonly keepsOrder?: boolean;
+  /** @internal Returns 16 bytes that a server passes to each new client, before the client's first call. */
+  readonly announce?: () => Buffer | undefined;
   /**
    * Client only. Maximum number of requests queued behind the peer's MAX_CONCURRENT_STREAMS.
    * Default 10,000.

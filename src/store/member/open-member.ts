@@ -213,6 +213,7 @@ function buildReplica(
       raw,
       storage,
       hardState,
+      lastApplied: state.lastApplied,
       transport,
       calls: peerCallsOver(dependencies.peerClient ?? noPeerClient),
       snapshots,

@@ -67,6 +67,8 @@ export interface OpenedState {
   readonly absences?: Absences;
   /** The last entry that the store has applied. */
   readonly applied: { readonly index: number; readonly term: number };
+  /** The starts of the last entries up to `applied`, as far as the WAL has them. */
+  readonly lastApplied?: readonly Entry[];
   /** The log entries after `applied`. */
   readonly entries: readonly Entry[];
   /** The initial members if this start founds a new cluster. Otherwise empty. */
@@ -333,6 +335,7 @@ function restartedState(
     absences,
     hardState: withMinCommit(recovered.hardState ?? noState, applied.index),
     applied,
+    lastApplied: recovered.lastApplied,
     entries: recovered.entries,
     founders: [],
     knownMembers,

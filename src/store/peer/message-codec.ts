@@ -293,7 +293,7 @@ class MutableMessage {
 
 function messageType(fields: FieldReader): MessageType {
   const type = fields.int32();
-  if (type >= MessageType.appliedPoll && type <= MessageType.healthReport)
+  if (type >= MessageType.appliedPoll && type <= MessageType.forwardScreened)
     return type as MessageType;
   if (type < 0 || type > maxMessageType) throw malformed(`unknown message type ${type}`);
   return type as MessageType;

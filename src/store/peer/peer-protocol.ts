@@ -36,6 +36,9 @@ export const pollHeader = { name: "x-portal-poll", value: "1" } as const;
 /** A member sends this header on its stream requests to advertise `MessageType.forward`. */
 export const forwardHeader = { name: "x-portal-forward", value: "1" } as const;
 
+/** A member sends this header on its stream requests to advertise `MessageType.forwardScreened`. */
+export const screenHeader = { name: "x-portal-screen", value: "1" } as const;
+
 /** A member sends this header on its stream requests to advertise `MessageType.healthReport`. */
 export const healthHeader = { name: "x-portal-health", value: "1" } as const;
 

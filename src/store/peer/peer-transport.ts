@@ -124,6 +124,10 @@ export class PeerTransport implements Transport {
     return this.#peers.get(id)?.takesForwards;
   }
 
+  screensWrites(id: bigint): boolean {
+    return this.#peers.get(id)?.screensWrites ?? false;
+  }
+
   reportsHealth(id: bigint): boolean | undefined {
     return this.#peers.get(id)?.reportsHealth;
   }

@@ -13,6 +13,7 @@ import {
   forwardHeader,
   healthHeader,
   pollHeader,
+  screenHeader,
 } from "./peer-protocol.ts";
 import { Pipeline } from "./pipeline.ts";
 import { Prober } from "./prober.ts";
@@ -32,6 +33,7 @@ export class Peer {
   takesArchives = false;
   #supportsPolls = false;
   #supportsForwards = false;
+  #screensWrites = false;
   #supportsReports = false;
   readonly id: bigint;
   readonly #link: PeerLink;
@@ -67,6 +69,10 @@ export class Peer {
 
   get takesForwards(): boolean | undefined {
     return this.#writers.message.isConnected ? this.#supportsForwards : undefined;
+  }
+
+  get screensWrites(): boolean {
+    return this.#screensWrites;
   }
 
   get reportsHealth(): boolean | undefined {
@@ -120,6 +126,7 @@ export class Peer {
     this.takesArchives = response.req.headers[archiveHeader.name] === archiveHeader.value;
     this.#supportsPolls = response.req.headers[pollHeader.name] === pollHeader.value;
     this.#supportsForwards = response.req.headers[forwardHeader.name] === forwardHeader.value;
+    this.#screensWrites = response.req.headers[screenHeader.name] === screenHeader.value;
     this.#supportsReports = response.req.headers[healthHeader.name] === healthHeader.value;
     this.#writers[kind].attach(response);
     for (const reader of this.#readers) reader.dial();

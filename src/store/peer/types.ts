@@ -137,7 +137,9 @@ export interface Transport {
   answersPolls?(id: bigint): boolean;
   /** Returns whether a peer supports `MessageType.forward`, or undefined while it is not connected. */
   takesForwards?(id: bigint): boolean | undefined;
-  /** Returns the same for `MessageType.healthReport`. */
+  /** Returns whether a peer supported `MessageType.forwardScreened` when it last connected. */
+  screensWrites?(id: bigint): boolean;
+  /** Works like `takesForwards`, for `MessageType.healthReport`. */
   reportsHealth?(id: bigint): boolean | undefined;
   addPeer(id: bigint, urls: readonly string[]): void;
   updatePeer(id: bigint, urls: readonly string[]): void;

@@ -44,6 +44,8 @@ export const MessageType = {
   forwardGap: 103,
   /** A Portal extension in which a member describes its health, also outside the core. */
   healthReport: 104,
+  /** Like `forward`, for proposals that include a client's numbered write. */
+  forwardScreened: 105,
 } as const;
 
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];

@@ -102,6 +102,14 @@ export class RawNode {
     return log.slice(index + 1, log.committed + 1, Number.POSITIVE_INFINITY) ?? [];
   }
 
+  /** Returns all entries after `index`, which must not be below the applied index. */
+  entriesAfter(index: number): readonly Entry[] {
+    const { log } = this.#core;
+    const entries = log.slice(index + 1, log.lastIndex() + 1, Number.POSITIVE_INFINITY);
+    assert(entries !== undefined, "an unapplied entry has been compacted");
+    return entries;
+  }
+
   /** The current leader, or 0n if it is unknown. */
   get leader(): bigint {
     return this.#core.leader;

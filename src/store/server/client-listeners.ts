@@ -184,6 +184,7 @@ export class ClientListeners {
         ...etcdHeaderLimits,
         maxConcurrentStreams,
         keepsOrder: true,
+        announce: this.#gated.announce,
       },
       onSession: (session) => this.#admit(session),
       sessionEvents: { onPing: (session) => this.#onPing(session) },

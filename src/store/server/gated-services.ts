@@ -19,6 +19,7 @@ import {
 import type { NativeCall } from "../../rpc/native/native-call.ts";
 import type { NativeSession, OpenSession } from "../../rpc/native/native-session.ts";
 import { isRepeated } from "../../wire/repeated-calls.ts";
+import { encodePosition } from "../../wire/write-numbers.ts";
 import { failWith } from "../api/failed-calls.ts";
 import { Gateway } from "../api/gateway/gateway.ts";
 import { sendStatus } from "../api/gateway/gateway-status.ts";
@@ -61,6 +62,9 @@ export class GatedServices {
     this.clientHttp = this.#gatedHttp(() => router().client);
     this.metricsHttp = this.#gatedHttp(() => router().metrics);
   }
+
+  /** Returns the position at which a new connection's numbered writes begin. */
+  readonly announce = (): Buffer => this.services?.sequences.position ?? encodePosition(0, 0);
 
   /** Only clients that do not wait for SETTINGS reach a starting member (see held-connections.ts). */
   readonly onGrpcStream: ServerHandler["onStream"] = (stream, headers, endStream) => {

@@ -38,6 +38,7 @@ export class LocalListener {
     };
     return {
       maxStreams: this.#maxStreams,
+      announcement: this.#gated.announce(),
       open: (headers, listener, onlyRequest) => {
         const { services, gate } = this.#gated;
         if (this.#isClosed || !services || !gate.serves("call"))

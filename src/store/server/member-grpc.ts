@@ -35,6 +35,7 @@ import { LongRanges } from "../api/limits/long-ranges.ts";
 import { loadHandler } from "../api/load/load-handler.ts";
 import { CallTimes } from "../api/metrics/call-times.ts";
 import type { SlowRequests } from "../api/metrics/slow-requests.ts";
+import { NumberedCalls } from "../api/numbered-calls.ts";
 import { ServiceGuard } from "../api/service-guard.ts";
 import { WatchService } from "../api/watch/watch-service.ts";
 import type { JwtSettings } from "../config/auth-token.ts";
@@ -110,11 +111,13 @@ export function memberGrpc(
   const causeOfFailure = (text: string) => causeOf(text, replica, config);
   const watch = new WatchService(config.watch, { replica, clock, callers });
   const serviceGuard = new ServiceGuard(config.member, { replica, clock, watch });
+  const numberedCalls = new NumberedCalls({ replica, callers });
   const guards = [
     serviceGuard,
     guard,
     new AuthGuard(callers, replica.writeQueues),
     crossSite,
+    numberedCalls,
     ...(rules ? [rules.guard] : []),
   ];
   const grpcOptions: GrpcServerOptions = {
@@ -134,7 +137,10 @@ export function memberGrpc(
     clock: slow.serverClock,
     tapsOf,
     turnClock,
-    beforeFailure: serviceGuard.beforeFailure,
+    beforeFailure: (call, message, code) => {
+      numberedCalls.beforeFailure(call, code);
+      serviceGuard.beforeFailure(call, message);
+    },
   });
   const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges) };
   new KvService(replica, kvOptions, callers).register(grpc);

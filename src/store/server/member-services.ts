@@ -36,6 +36,7 @@ export interface MemberServices
   readonly http: HttpRouter;
   readonly registry: MetricRegistry;
   readonly openNative: OpenSession;
+  readonly sequences: Pick<MemberReplica["sequences"], "position">;
 }
 
 export interface ServiceDependencies extends GrpcDependencies {
@@ -71,6 +72,7 @@ export function memberServices(
     openNative: (peer) => new MemberSession(native, peer),
     registry,
     callers,
+    sequences: replica.sequences,
     http: memberHttp({ ...parts, replica, gate, config, log, registry, history }),
     endStreams: () => {
       parts.endStreams();

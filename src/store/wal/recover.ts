@@ -18,6 +18,7 @@ import {
   type WalMetadata,
   type WalSnapshot,
 } from "./format.ts";
+import { LastApplied } from "./last-applied.ts";
 import { decodeRecord } from "./record-decoder.ts";
 import { SegmentReader } from "./segment-reader.ts";
 import { classifyTail, isZeroFrom } from "./torn-write.ts";
@@ -47,6 +48,8 @@ export interface WalRecovered {
   readonly startTerm: number | undefined;
   /** The contiguous entries after the start index, excluding those that later entries replaced. */
   readonly entries: readonly WalEntry[];
+  /** See `LastApplied`. */
+  readonly lastApplied: readonly WalEntry[];
   /** The index of the last entry, or of a snapshot record if that is higher. */
   readonly lastIndex: number;
 }
@@ -222,6 +225,7 @@ async function checkTail(
 class RecordReplayer {
   readonly #start: WalStart;
   readonly #entries: WalEntry[] = [];
+  readonly #lastApplied: LastApplied;
   readonly #snapshots: WalSnapshot[] = [];
   #nodeId: bigint | undefined;
   #clusterId = 0n;
@@ -236,6 +240,7 @@ class RecordReplayer {
    */
   constructor(start: WalStart, firstIndex: number) {
     this.#start = start;
+    this.#lastApplied = new LastApplied(start);
     if (firstIndex > 0) this.#lastIndex = firstIndex - 1;
     if (start.index === 0) this.#termAtStart = 0;
   }
@@ -281,11 +286,13 @@ class RecordReplayer {
       snapshot: snapshot ?? { index: 0, term: 0, confState: Buffer.alloc(0) },
       startTerm: this.#termAtStart,
       entries: this.#entries,
+      lastApplied: this.#lastApplied.entries,
       lastIndex: this.lastIndex,
     };
   }
 
-  #replayEntry({ term, index, type, data }: WalEntry): string | undefined {
+  #replayEntry(entry: WalEntry): string | undefined {
+    const { term, index, type, data } = entry;
     const last = this.#lastIndex;
     if (last !== undefined && index > last + 1) {
       return `expected entry ${last + 1} or an earlier one, found entry ${index}`;
@@ -295,6 +302,7 @@ class RecordReplayer {
     if (slot < 0) {
       // This entry is at or before the start index, so it replaces every entry collected so far.
       this.#entries.length = 0;
+      this.#lastApplied.onEntry(entry);
       this.#termAtStart = slot === -1 ? term : undefined;
       return undefined;
     }
@@ -335,6 +343,7 @@ class RecordReplayer {
       return `expected the snapshot at entry ${index} in term ${startTerm}, found term ${term}`;
     }
     this.#snapshots.push({ index, term, confState });
+    this.#lastApplied.onSnapshot(index, term);
     if (index === startIndex && term !== this.#termAtStart) {
       // The snapshot does not match the local log, so it came from the leader and replaced that
       // log. Any entries after its index are obsolete.

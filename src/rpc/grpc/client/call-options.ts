@@ -58,6 +58,7 @@ const kinds = {
   onFinish: Kind.function,
   onHeaders: Kind.function,
   onTrailers: Kind.function,
+  stamper: { ...Kind.any, isInternal: true },
 };
 
 const policy: OptionPolicy = {

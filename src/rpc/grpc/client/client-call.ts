@@ -178,6 +178,8 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
       this.finishLater(failureOf(Status.RESOURCE_EXHAUSTED, text));
       return;
     }
+    const refusal = this.options.stamper?.admit(session.announcement);
+    if (refusal) return this.finishLater(failureOf(refusal.code, refusal.message));
     // A server that rotates its connections is healthy, so reset the count. Under load, one call
     // can be refused by many rotations in a row.
     if (this.#session?.farewell?.isRenewal) this.#refusals = 0;
@@ -349,7 +351,9 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   #send(output: Output, endStream: boolean): void {
     const stream = this.#stream as Http2Stream;
     stream.session.messagesSent++;
-    if (output.prefixed) stream.sendData(output.frame, output.start, output.end, endStream);
+    const stamped = this.options.stamper?.stamp(output.frame, output.start, output.end);
+    if (stamped) stream.sendMessage(stamped, 0, stamped.length, endStream);
+    else if (output.prefixed) stream.sendData(output.frame, output.start, output.end, endStream);
     else stream.sendMessage(output.frame, output.start, output.end, endStream);
   }
 

@@ -47,7 +47,9 @@ export interface ServerCore {
   /** Called with handler exceptions other than StatusError. */
   readonly onHandlerError: (error: unknown, method: MethodInfo) => void;
   readonly causeOfFailure: ((message: string) => string | undefined) | undefined;
-  readonly beforeFailure: ((call: ServerCallBase, message: string) => void) | undefined;
+  readonly beforeFailure:
+    | ((call: ServerCallBase, message: string, code: StatusCode) => void)
+    | undefined;
   readonly rewordFailure: ((failure: Failure, path: string) => string) | undefined;
   /** If true, calls do not get their own async context. */
   readonly sharesContext: boolean;
@@ -300,7 +302,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
       this.flushHeaders();
       this.stream.sendTrailers(okTrailers);
     } else {
-      if (code !== Status.OK) this.core.beforeFailure?.(this, message);
+      if (code !== Status.OK) this.core.beforeFailure?.(this, message, code);
       const cause = code === Status.OK ? undefined : this.core.causeOfFailure?.(message);
       const metadata = cause === undefined ? [] : [causeTrailer, cause];
       common?.appendTo(metadata);

@@ -16,6 +16,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
   onCancel: (() => void) | undefined = undefined;
   onDrain: (() => void) | undefined = undefined;
   ticket = 0;
+  numbering: RawUnaryCall["numbering"] = undefined;
   /** Created only for a request that does not take the single-chunk fast path. */
   #reader: MessageReader | undefined;
   #message: Buffer | undefined;

@@ -8,6 +8,7 @@ import type { CallTap } from "../../../base/call-tap.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { TurnClock } from "../../../io/time/turn-clock.ts";
+import { hasPrefix, requestPrefixBytes } from "../../../wire/write-numbers.ts";
 import type { Caller } from "../../member/admission/caller.ts";
 import { AuditedCall, type CallAudit, type WatchedRange } from "../audit/call-audit.ts";
 import type { Call, Callers } from "../auth/callers.ts";
@@ -86,8 +87,10 @@ export class CallActivity implements CallTap {
     return this.#key.subarray(this.#keyStart, Math.max(end, 0));
   }
 
-  onRequest(source: Buffer, start: number, end: number): void {
+  onRequest(source: Buffer, messageStart: number, end: number): void {
     const { kind, key, isUnary, clock, turnClock } = this.#method;
+    const isNumbered = hasPrefix(source, messageStart, end, requestPrefixBytes);
+    const start = isNumbered ? messageStart + requestPrefixBytes : messageStart;
     if (kind === "range" || kind === "put" || kind === "txn" || kind === "delete") {
       key.read(kind, source, start, end);
       this.#key = source;
@@ -125,6 +128,11 @@ export class CallActivity implements CallTap {
   onCancel(code: StatusCode, message: string): void {
     if (this.#countStatus(code, message) && this.#audited)
       this.#method.audit?.onCancel(this.#audited, this.origin, code, message);
+  }
+
+  /** Notes that the call is about to get the answer of another copy of its write. */
+  markRepeated(needsRecord: boolean): void {
+    if (this.#audited) this.#audited.repeat = needsRecord ? "recorded" : "omitted";
   }
 
   /** Counts a request of a Watch stream. Only a request to create a watch has a `range`. */

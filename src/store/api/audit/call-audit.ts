@@ -9,6 +9,7 @@ import { FieldReader } from "../../../base/encoding/varint.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { HttpRequest } from "../../../rpc/http2/http-handler.ts";
+import { copyRefusalOf } from "../../../wire/write-numbers.ts";
 import { revokedId } from "../../member/apply/apply-lease.ts";
 import type { Replica } from "../../member/replica/replica.ts";
 import type { Callers } from "../auth/callers.ts";
@@ -72,9 +73,10 @@ export class CallAudit {
   }
 
   onReply(call: AuditedCall, origin: CallOrigin, reply: Uint8Array, start: number, end: number) {
-    if (!this.#takes(call, "ok")) return;
+    if (!this.#takes(call, "ok") || call.repeat === "omitted") return;
     const revision = this.#revisionOf(reply, start, end);
-    this.#record(call, origin, "ok", "", revision, this.#reply.reset(reply, start, end));
+    const result = call.repeat ? "repeated" : "ok";
+    this.#record(call, origin, result, "", revision, this.#reply.reset(reply, start, end));
   }
 
   onAnswer(call: AuditedCall, origin: CallOrigin, code: StatusCode, message: string): void {
@@ -83,7 +85,9 @@ export class CallAudit {
     if (call.kind === "login" && code === Status.UNKNOWN) result = "refused";
     // An interrupted read stays unknown, because its client may have received some of the values.
     if (result === "unknown" && call.request === undefined) result = "failed";
-    if (this.#takes(call, result))
+    // Such a copy has no effect. Its client sends another, or the applied one has its own record.
+    const isOmitted = call.repeat === "omitted" || copyRefusalOf(message) !== undefined;
+    if (this.#takes(call, result) && !isOmitted)
       this.#record(call, origin, result, message, this.#revision, undefined);
   }
 
@@ -205,6 +209,8 @@ export class AuditedCall {
   start = 0;
   end = 0;
   isSettled = false;
+  /** Set if the call gets the answer of another copy of its write. */
+  repeat: "recorded" | "omitted" | undefined = undefined;
 
   constructor(kind: CallKind, operation: string) {
     this.kind = kind;

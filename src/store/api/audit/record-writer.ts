@@ -68,7 +68,7 @@ export class RecordWriter {
   ): void {
     this.#at = this.length;
     this.#keys = this.#omittedKeys = 0;
-    this.#maxKeys = result === "ok" || result === "unknown" ? 0x3fff_ffff : maxRejectedKeys;
+    this.#maxKeys = result === "refused" || result === "failed" ? maxRejectedKeys : 0x3fff_ffff;
     this.#bytes(this.#headOf(operation));
     if (origin) {
       origin.json ??= Buffer.from(`,"caller":${jsonOf(auditCallerOf(origin))}`);

@@ -24,6 +24,7 @@ import {
   type PreparedHeaders,
   type StreamReceiver,
 } from "../../../rpc/http2/types.ts";
+import { receiptTrailer } from "../../../wire/write-numbers.ts";
 
 export interface LocalCallOptions {
   /** The method's path, "/package.Service/Method". */
@@ -250,13 +251,15 @@ export class LocalCall implements Http2Stream, LocalStream {
     let code: StatusCode = Status.UNKNOWN;
     let message = "";
     let cause: string | undefined;
+    let receipt: string | undefined;
     for (let i = 0; i + 1 < trailers.length; i += 2) {
       const value = trailers[i + 1] as string;
       if (trailers[i] === "grpc-status") code = value === "0" ? Status.OK : parseStatusCode(value);
       else if (trailers[i] === "grpc-message") message = decodeStatusMessage(value);
       else if (trailers[i] === causeTrailer) cause = value;
+      else if (trailers[i] === receiptTrailer) receipt = value;
     }
-    this.#listener.onEnd(code, message, cause);
+    this.#listener.onEnd(code, message, cause, receipt);
     this.whenEnded?.();
   }
 }

@@ -58,6 +58,10 @@ export class ClientWrite implements Proposer, Estimate {
     return this.call.headers;
   }
 
+  get numbering(): Proposer["numbering"] {
+    return this.call.numbering;
+  }
+
   get cancelled(): boolean {
     return this.isWithdrawn || this.call.cancelled === true;
   }

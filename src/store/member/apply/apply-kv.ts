@@ -7,12 +7,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import { decodeRequest, MalformedRequestError } from "../../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import { FlatTxnView } from "../../../wire/flat-txn.ts";
-import {
-  CompactionRequest,
-  DeleteRangeRequest,
-  type RequestOp,
-  TxnRequest,
-} from "../../../wire/generated/rpc.ts";
+import { CompactionRequest, DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
 import { PutView } from "../../../wire/kv-requests.ts";
 import { bytesFieldSize, type HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
@@ -59,7 +54,7 @@ export class KvApplier {
   readonly #writer: ReplyWriter;
   /** A paused command may be using `#writer` when a late reply ends. */
   readonly #lateWriter = new ReplyWriter();
-  readonly #needsReply: () => boolean;
+  readonly #wantedBytes: () => number;
   readonly #put = new PutView();
   readonly #flatTxn = new FlatTxnView();
   readonly #kv = new KeyValueView();
@@ -70,14 +65,14 @@ export class KvApplier {
     gate: AuthGate,
     header: HeaderEncoder,
     writer: ReplyWriter,
-    needsReply: () => boolean,
+    wantedBytes: () => number,
   ) {
     this.#store = store;
     this.#lessor = lessor;
     this.#gate = gate;
     this.#header = header;
     this.#writer = writer;
-    this.#needsReply = needsReply;
+    this.#wantedBytes = wantedBytes;
   }
 
   put(source: Buffer, start: number, end: number, term: number): ApplyResult {
@@ -91,7 +86,7 @@ export class KvApplier {
   /** Applies the request currently in the `#put` view, once it has passed the permission check. */
   #putPermitted(source: Buffer, key: string, term: number): Outcome {
     const request = this.#put;
-    const prevKv = request.prevKv && this.#needsReply();
+    const prevKv = request.prevKv && this.#wantedBytes() > 0;
     if (request.lease !== 0n && !this.#lessor.has(request.lease)) return EtcdErrors.leaseNotFound;
     let { lease, valueStart, valueEnd } = request;
     let values: Uint8Array = source;
@@ -171,7 +166,7 @@ export class KvApplier {
 
   *#run(request: TxnRequest | DeleteRangeRequest, term: number): Steps<Outcome> {
     const txn = this.#store.begin();
-    const run = new TxnRun(this.#store, this.#lessor, txn, this.#needsReply);
+    const run = new TxnRun(this.#store, this.#lessor, txn, this.#wantedBytes);
     const result = yield* "compare" in request
       ? run.run(request, this.takesLateReply())
       : run.deleteRange(request);
@@ -187,20 +182,22 @@ export class KvApplier {
     const finishing = this.#end(txn);
     if (finishing) yield* finishing;
     if (run.lastRanges && run.buildsReply)
-      this.lateReply = this.#finishReply(result as TxnResult, run.replyBytes, run.lastRanges, term);
+      this.lateReply = this.#finishReply(result as TxnResult, run, this.#wantedBytes(), term);
+    // An empty message shows that the reply is missing.
+    else if (!run.buildsReply) this.#writer.begin(0);
     return run.overflow && appliedWithoutReply[run.overflow];
   }
 
   /** Reads the last ranges of the transaction that has just ended, and encodes its reply. */
   *#finishReply(
     head: TxnResult,
-    headBytes: number,
-    ranges: readonly RequestOp[],
+    { replyBytes: headBytes, lastRanges: ranges = [] }: TxnRun,
+    wantedBytes: number,
     term: number,
   ): ReplySteps {
     const store = this.#store;
     const revision = store.currentRevision;
-    const run = new TxnRun(store, this.#lessor);
+    const run = new TxnRun(store, this.#lessor, undefined, () => wantedBytes);
     const releaseHistory = store.hold(store.compactRevision);
     let tail: TxnResult;
     try {
@@ -213,6 +210,10 @@ export class KvApplier {
     }
     if (run.overflow || headBytes + run.replyBytes > maxReplyBytes)
       return appliedWithoutReply[run.overflow ?? "size"];
+    if (!run.buildsReply) {
+      this.#lateWriter.begin(0);
+      return this.#lateWriter;
+    }
     const result = { ...head, responses: [...head.responses, ...tail.responses] };
     const copying = writeResponse(this.#lateWriter, this.#header, revision, term, result);
     const writer = copying ? this.#lateWriter.split() : this.#lateWriter;

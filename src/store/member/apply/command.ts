@@ -1,11 +1,12 @@
 // The log encoding of a command. It is an InternalRaftRequest that holds a header (request id and
 // principal) and the client's request. The request's bytes are copied in unchanged, without being
-// decoded and re-encoded.
+// decoded and re-encoded. The command of a numbered write follows a prefix (wire/write-numbers.ts).
 
 import { copyRange } from "../../../base/bytes.ts";
 import type { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import { FieldReader, varintSize, WireType, writeVarint } from "../../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../../base/status.ts";
+import { entryPrefixBytes, hasPrefix } from "../../../wire/write-numbers.ts";
 import { RequestIdReader, requestIdSize, writeRequestId } from "./request-id.ts";
 
 const headerField = 100;
@@ -23,7 +24,7 @@ const anonymousHeader = new Uint8Array(0);
 /**
  * Encodes message[start, end) as a command. `field` is the request's field number in
  * InternalRaftRequest. `idPrefix` and `idCounter` form the request id. `principal` holds the
- * encoded header fields that identify the user.
+ * encoded header fields that identify the user. The caller must fill the first `prefixBytes`.
  */
 export function encodeCommand(
   field: number,
@@ -34,14 +35,15 @@ export function encodeCommand(
   end: number,
   memory: SlabAllocator,
   principal: Uint8Array = anonymousHeader,
+  prefixBytes = 0,
 ): Buffer {
   const length = end - start;
   const tag = field * 8 + WireType.bytes;
   const header = headerSize + principal.length;
   // The header is a two-byte tag, a length, the ID (field 1) and the principal.
   const size = 2 + varintSize(header) + header + varintSize(tag) + varintSize(length) + length;
-  const data = memory.allocate(size);
-  let at = writeVarint(data, 0, headerTag);
+  const data = memory.allocate(prefixBytes + size);
+  let at = writeVarint(data, prefixBytes, headerTag);
   at = writeVarint(data, at, header);
   data[at++] = headerIdTag;
   at = writeRequestId(data, at, idPrefix, idCounter);
@@ -73,7 +75,8 @@ export class CommandView {
 
   /** Parses an entry's data. Throws a StatusError if the entry contains no request. */
   read(data: Uint8Array): this {
-    const reader = this.#reader.reset(data, 0, data.length);
+    const start = hasPrefix(data, 0, data.length, entryPrefixBytes) ? entryPrefixBytes : 0;
+    const reader = this.#reader.reset(data, start, data.length);
     this.field = 0;
     this.idPrefix = 0;
     this.idCounter = 0;

@@ -128,6 +128,8 @@ export class StateMachine {
    * built only in that case.
    */
   isAwaited: (idPrefix: number, idCounter: number) => boolean = () => true;
+  /** A reply up to this size is built even if no client of this member waits for it. */
+  keptReplyBytes = 0;
   /** Term of the last applied entry. It is persisted together with that entry's changes. */
   #appliedTerm: number;
 
@@ -148,8 +150,11 @@ export class StateMachine {
     const gate = new AuthGate(auth, lessor);
     this.#gate = gate;
     this.#auth = auth;
-    const needsReply = () => this.isAwaited(this.idPrefix, this.idCounter);
-    this.#kv = new KvApplier(store, lessor, gate, header, this.writer, needsReply);
+    const wantedBytes = () =>
+      this.isAwaited(this.idPrefix, this.idCounter)
+        ? Number.POSITIVE_INFINITY
+        : this.keptReplyBytes;
+    this.#kv = new KvApplier(store, lessor, gate, header, this.writer, wantedBytes);
     this.#lease = new LeaseApplier(store, lessor, gate, header, this.writer, now);
     this.#authCommands = new AuthApplier(auth, store, header, this.writer);
   }

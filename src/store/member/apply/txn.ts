@@ -74,8 +74,8 @@ export class TxnRun {
   #packedBytes = 0;
   #packing: PackedKeyValues | undefined;
   #scan: RangeScan | undefined;
-  /** Returns false once the client has stopped waiting, and never returns true again. */
-  readonly #needsReply: () => boolean;
+  /** Returns the size from which the reply is no longer wanted, which never rises. */
+  readonly #wantedBytes: () => number;
   #isSortTooLarge = false;
   /** The ranges at the end of the transaction that `run` has validated, but has left to its caller. */
   lastRanges: readonly RequestOp[] | undefined;
@@ -84,8 +84,8 @@ export class TxnRun {
    * Without `txn`, the transaction must be read-only. Its steps then throw a StatusError if its
    * revision is compacted while it runs.
    */
-  constructor(store: Store, lessor: Lessor, txn?: WriteTxn, needsReply = () => true) {
-    this.#needsReply = needsReply;
+  constructor(store: Store, lessor: Lessor, txn?: WriteTxn, wantedBytes = () => Infinity) {
+    this.#wantedBytes = wantedBytes;
     this.#store = store;
     this.#lessor = lessor;
     this.#txn = txn;
@@ -102,7 +102,7 @@ export class TxnRun {
    * not be encoded.
    */
   get buildsReply(): boolean {
-    return this.#needsReply() && this.overflow === undefined;
+    return this.replyBytes < this.#wantedBytes() && this.overflow === undefined;
   }
 
   /** Upper bound on the size of the responses so far, in bytes. */

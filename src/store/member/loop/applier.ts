@@ -39,6 +39,7 @@ import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { sliceMsAfter } from "../../../io/time/time-slicer.ts";
+import { entryPrefixBytes, hasPrefix } from "../../../wire/write-numbers.ts";
 import type { PendingLoad } from "../../mvcc/state/prefetcher.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Entry } from "../../raft/types.ts";
@@ -48,11 +49,13 @@ import type { StateMachine } from "../apply/state-machine.ts";
 import type { DamageContainment } from "../damage/damage-containment.ts";
 import type { MemberMetrics } from "../metrics/member-metrics.ts";
 import { minPauseMs, type PauseCause } from "../metrics/pauses.ts";
+import { maxKeptBytes } from "./kept-replies.ts";
 import { LateReplies } from "./late-replies.ts";
 import type { Proposals, Proposer } from "./proposals.ts";
+import { SequenceTable, type SequenceTableOptions } from "./sequence-table.ts";
 import type { WatchDelivery } from "./watch-delivery.ts";
 
-export interface ApplierOptions {
+export interface ApplierOptions extends SequenceTableOptions {
   /**
    * Makes the applier pause for this long after every step of an entry. Used in simulations, where
    * work takes no time.
@@ -120,6 +123,8 @@ export class Applier {
   /** Returns true if clients' writes cannot be proposed until the applier has made progress. */
   hasWaitingWrites = () => false;
   readonly lateReplies: LateReplies;
+  /** The owner must reset it whenever it changes `index`. */
+  readonly sequences: SequenceTable;
   readonly #pauseMs: number | undefined;
   readonly #dependencies: ApplierDependencies;
   readonly #batches: Batch[] = [];
@@ -129,6 +134,8 @@ export class Applier {
    */
   #position = 0;
   #steps: Steps<Outcome> | undefined;
+  /** The index of an entry whose reply needs a damaged block. */
+  #unanswerableIndex = 0;
   readonly #prefetch: EntryPrefetch;
   /** The load that the next slice waits for. */
   #load: PendingLoad;
@@ -153,6 +160,8 @@ export class Applier {
     this.#dependencies = dependencies;
     this.#prefetch = new EntryPrefetch(dependencies.store.prefetcher, () => this.#queuedEntries());
     this.index = dependencies.store.consistentIndex;
+    const appliedIndex = () => this.index;
+    this.sequences = new SequenceTable(options, { store: dependencies.store, appliedIndex });
     dependencies.stateMachine.isAwaited = (idPrefix, idCounter) =>
       dependencies.proposals.has(idPrefix, idCounter);
     const answer = this.#answerLate.bind(this);
@@ -245,14 +254,17 @@ export class Applier {
   #contain(error: unknown, entry: Entry): void {
     const { containment, proposals, stateMachine } = this.#dependencies;
     const { idPrefix, idCounter } = stateMachine;
-    if (proposals.has(idPrefix, idCounter) && containment.undoForRetry(error)) {
+    const keepsReply = stateMachine.keptReplyBytes > 0 && entry.index !== this.#unanswerableIndex;
+    if ((keepsReply || proposals.has(idPrefix, idCounter)) && containment.undoForRetry(error)) {
       // Perhaps only the reply needs the damaged block. The next slice applies the entry without one.
+      this.#unanswerableIndex = entry.index;
       proposals.take(idPrefix, idCounter)?.fail(error.code, error.message);
       this.#steps = this.#holdEndMs = this.#stepsStartMs = undefined;
       return;
     }
     const contained = containment.contain(error, entry);
     const proposer = proposals.take(idPrefix, idCounter);
+    this.#unanswerableIndex = entry.index;
     this.#finishEntry(error as Outcome);
     this.#containing = contained.then(({ code, message }) => {
       this.#containing = undefined;
@@ -271,6 +283,9 @@ export class Applier {
       if (this.isTimeSliced) this.#load = this.#prefetch.before(entry);
       if (this.#load) return;
       if (this.isTimeSliced && !delivery.admitsEntry(entry.index, entry.data.length)) return;
+      const isNumbered = hasPrefix(entry.data, 0, entry.data.length, entryPrefixBytes);
+      const keepsReply = isNumbered && entry.index !== this.#unanswerableIndex;
+      stateMachine.keptReplyBytes = keepsReply ? maxKeptBytes : 0;
       const result = stateMachine.apply(entry, term);
       if (isUnfinished(result)) this.#runSteps(result);
       else this.#finishEntry(result);
@@ -326,15 +341,16 @@ export class Applier {
     const { idPrefix, idCounter, writer } = stateMachine;
     this.#steps = undefined;
     this.#holdEndMs = undefined;
-    this.#position++;
+    const { data } = (this.#batches[0] as Batch).entries[this.#position++] as Entry;
     this.index++;
     metrics.applyTimes.count(refusal === undefined);
-    const proposer = proposals.take(idPrefix, idCounter);
+    const proposer = this.sequences.onApplied(data, proposals.take(idPrefix, idCounter));
     const startMs = this.#stepsStartMs;
     const { lateReply } = stateMachine.lateReplies;
     if (startMs !== undefined) this.answeredEntryMs = clock.now() - startMs;
     this.#stepsStartMs = stateMachine.lateReplies.lateReply = undefined;
-    if (refusal) proposer?.fail(refusal.code, refusal.message);
+    if (this.index === this.#unanswerableIndex) proposer?.reply(writer.buffer, 0, 0);
+    else if (refusal) proposer?.fail(refusal.code, refusal.message);
     else if (!lateReply) proposer?.reply(writer.buffer, writer.start, writer.end);
     else if (proposer) this.lateReplies.add(proposer, lateReply, startMs as number);
     this.answeredEntryMs = 0;

@@ -26,16 +26,20 @@
 // A term on an ordinary MsgProp would not be enough. etcd honours it, but earlier releases of Portal
 // keep a proposal during a leader change, and pass it on without the term. Such a release can replace
 // the leader while a message is in flight. A new type is safe even then, because etcd ignores it and
-// earlier releases reject it.
+// earlier releases reject it. For the same reason, a message with a client's numbered write has the type
+// `forwardScreened`, which only a leader with a `SequenceScreen` accepts.
 
+import { entryPrefixBytes, hasPrefix } from "../../../wire/write-numbers.ts";
 import { makeMessage, noEntries } from "../../raft/make-message.ts";
 import { type Message, MessageType } from "../../raft/message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { NumberedProposal, Proposals } from "./proposals.ts";
+import type { SequenceScreen } from "./sequence-screen.ts";
 
 export interface ForwardingDependencies {
-  readonly raw: Pick<RawNode, "id" | "term" | "role" | "leader" | "leadTransferee" | "propose">;
+  readonly raw: Pick<RawNode, "id" | "term" | "role" | "leader" | "leadTransferee">;
+  readonly screen: Pick<SequenceScreen, "append">;
   readonly proposals: Proposals;
   send(message: Message): void;
 }
@@ -97,7 +101,11 @@ export class ForwardSender {
 
   #send(predecessor: number, entries: readonly Entry[]): void {
     const { raw, proposals, send } = this.#dependencies;
-    const message = makeMessage(MessageType.forward, raw.leader, raw.id);
+    const isScreened = entries.some(({ data }) =>
+      hasPrefix(data, 0, data.length, entryPrefixBytes),
+    );
+    const type = isScreened ? MessageType.forwardScreened : MessageType.forward;
+    const message = makeMessage(type, raw.leader, raw.id);
     message.logTerm = raw.term;
     message.commit = proposals.runId;
     message.rejectHint = this.#gaps;
@@ -133,12 +141,12 @@ export class ForwardReceiver {
 
   /** Appends the message's proposals after number `appended`, and returns the new highest number. */
   #append(message: Message, appended: number): number {
-    const { raw, send } = this.#dependencies;
+    const { raw, screen, send } = this.#dependencies;
     const { from, index, entries } = message;
     if (index <= appended) {
       const fresh = entries.filter((entry) => entry.index > appended);
       const last = fresh.at(-1);
-      return last === undefined || raw.propose(fresh) === "dropped" ? appended : last.index;
+      return last === undefined || screen.append(fresh) === "dropped" ? appended : last.index;
     }
     if (entries.length === 0 && raw.leadTransferee === 0n)
       send({ ...message, type: MessageType.forwardGap, to: from, from: raw.id, index: appended });

@@ -19,6 +19,9 @@
 // follower's later proposals go to the successor directly, and could arrive first. The follower
 // therefore holds them until the last plain one has been applied. That wait is limited, because a
 // leader of etcd drops the proposals instead.
+//
+// A client's numbered write goes only to a leader that screens it (sequence-screen.ts). Under any other
+// leader, the member refuses it.
 
 import type { Transport } from "../../peer/types.ts";
 import { isTransfer } from "../../raft/election.ts";
@@ -35,7 +38,7 @@ import type { Proposals } from "./proposals.ts";
 
 export interface ProposalFeedDependencies extends ForwardingDependencies {
   readonly raw: RawNode;
-  readonly transport: Pick<Transport, "takesForwards">;
+  readonly transport: Pick<Transport, "takesForwards" | "screensWrites">;
   /** Returns a term such that the proposers of all entries of earlier terms have been notified. */
   appliedTerm(): number;
 }
@@ -52,6 +55,8 @@ export class ProposalFeed {
   #sentTerm = 0;
   /** The latest term whose leader is known to take numbered proposals. */
   #forwardTerm = 0;
+  /** The latest term whose leader is known to screen clients' numbered writes. */
+  #screenTerm = 0;
   /** This member's own proposal that it has last forwarded in a plain MsgProp. */
   #lastPlain: Proposal | undefined;
   /** The time limit starts when the hold first delays a proposal. */
@@ -67,8 +72,10 @@ export class ProposalFeed {
 
   /** Handles a peer's message, or passes it to the core. */
   step(message: Message): void {
-    if (message.type === MessageType.forward) this.#receiver.receive(message);
-    else if (message.type === MessageType.forwardGap) this.#sender.onGap(message);
+    const { type } = message;
+    if (type === MessageType.forward || type === MessageType.forwardScreened)
+      this.#receiver.receive(message);
+    else if (type === MessageType.forwardGap) this.#sender.onGap(message);
     else this.#stepCore(message);
   }
 
@@ -88,6 +95,7 @@ export class ProposalFeed {
     if (mayForward) this.#sender.probe(nowMs);
     if (proposals.waiting === 0 || this.#isHeld(nowMs)) return;
     proposals.dropWithdrawn();
+    if (!isLeader && this.#screenTerm !== raw.term) proposals.refuseNumbered();
     if (isLeader) this.#append();
     else if (mayForward) this.#forward(nowMs);
     else this.#forwardPlain();
@@ -114,8 +122,12 @@ export class ProposalFeed {
    */
   #leaderTakesForwards(): boolean {
     const { leader, term } = this.#raw;
-    const answer = this.#dependencies.transport.takesForwards?.(leader);
-    if (answer !== undefined) this.#forwardTerm = answer ? term : 0;
+    const { transport } = this.#dependencies;
+    const answer = transport.takesForwards?.(leader);
+    if (answer !== undefined) {
+      this.#forwardTerm = answer ? term : 0;
+      this.#screenTerm = answer && transport.screensWrites?.(leader) ? term : 0;
+    }
     return this.#forwardTerm === term;
   }
 
@@ -123,7 +135,7 @@ export class ProposalFeed {
     const batch = this.#proposals.peek();
     // The core drops proposals during a leadership transfer or when too much is uncommitted. They
     // stay queued for a later run.
-    if (this.#raw.propose(batch) === "dropped") return;
+    if (this.#dependencies.screen.append(batch) === "dropped") return;
     this.#sentTerm = this.#raw.term;
     this.#proposals.markSent(batch.length);
   }

@@ -13,6 +13,7 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { type ConfChangeFields, encodeConfChange } from "../../../wire/conf-change.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { RefusableCall } from "../../../wire/repeated-calls.ts";
+import { CopyRefusals, entryPrefixBytes, type Numbering } from "../../../wire/write-numbers.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import { EntryType, type Proposal } from "../../raft/types.ts";
 import { encodeCommand } from "../apply/command.ts";
@@ -26,6 +27,8 @@ export interface Proposer extends RefusableCall {
   readonly cancelled?: boolean;
   /** True if the client has cancelled the call itself, and so may have moved on to later writes. */
   readonly isWithdrawn?: boolean;
+  /** Set if the client has numbered the write. */
+  readonly numbering?: Numbering | undefined;
   /**
    * Called when the command is durable and applied. source[start, end) is the encoded response, and
    * is valid only during this call.
@@ -154,8 +157,12 @@ export class Proposals {
     const counter = this.#ids.next();
     const { prefix } = this.#ids;
     const header = principal?.headerBytes;
-    const data = encodeCommand(field, prefix, counter, message, start, end, this.#memory, header);
-    if (data.length > this.#limits.maxRequestBytes) {
+    const numbering = proposer?.numbering;
+    const extra = numbering ? entryPrefixBytes : 0;
+    const memory = this.#memory;
+    const data = encodeCommand(field, prefix, counter, message, start, end, memory, header, extra);
+    numbering?.writePrefix(data);
+    if (data.length - extra > this.#limits.maxRequestBytes) {
       proposer?.fail(EtcdErrors.requestTooLarge.code, EtcdErrors.requestTooLarge.message);
     } else this.#add(EntryType.normal, data, counter, proposer);
   }
@@ -205,6 +212,12 @@ export class Proposals {
   failUnsent(isChosen: (proposer: Proposer) => boolean, error: EtcdError): void {
     const matches = ({ proposer }: OwnProposal) => proposer !== undefined && isChosen(proposer);
     if (this.#queue.length > 0) this.#failed.value += this.#failQueued(matches, error);
+  }
+
+  /** Fails the queued writes that their clients have numbered, so that those send them without numbers. */
+  refuseNumbered(): void {
+    const isNumbered = ({ proposer }: OwnProposal) => proposer?.numbering !== undefined;
+    if (this.#queue.some(isNumbered)) this.#failQueued(isNumbered, CopyRefusals.unnumbered);
   }
 
   /** Returns true if a proposer has been waiting since `startedMs` or longer. */

@@ -58,6 +58,7 @@ import { LogEviction, type LogRetention } from "./log-eviction.ts";
 import { ProposalFeed, type ProposalFeedDependencies } from "./proposal-feed.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadRounds } from "./read-rounds.ts";
+import type { SequenceScreen } from "./sequence-screen.ts";
 
 export interface RaftLoopHandler {
   /**
@@ -103,6 +104,7 @@ export interface RaftLoopDependencies extends Pick<ProposalFeedDependencies, "ap
   readonly catchUps: CatchUps;
   readonly pauses: Pauses;
   readonly proposals: Proposals;
+  readonly screen: SequenceScreen;
   readonly reads: ReadRounds;
   readonly poll: AppliedPoll;
   readonly applier: Pick<Applier, "add" | "index" | "isIdle" | "whenIdle">;

@@ -61,6 +61,7 @@ export class MemberReplica implements Replica {
   readonly membership: Membership;
   readonly service: ServiceState;
   readonly writeQueues: WriteQueues;
+  readonly sequences: Pipeline["applier"]["sequences"];
   readonly donor: Donor;
   readonly repairParts: RepairParts;
   readonly #options: ReplicaOptions;
@@ -133,6 +134,7 @@ export class MemberReplica implements Replica {
       onFailed: (error) => this.fail(error),
     });
     this.writeQueues = this.#pipeline.writes.queues;
+    this.sequences = this.#pipeline.applier.sequences;
     this.#proposals = this.#pipeline.proposals;
     this.#reads = this.#pipeline.reads;
     this.#loop = this.#pipeline.loop;
@@ -455,6 +457,7 @@ export class MemberReplica implements Replica {
     this.#services.witness.doubt();
     this.#proposals.forgetSent();
     this.#pipeline.applier.index = this.store.consistentIndex;
+    this.sequences.reset();
     this.#pipeline.poll.onConfigChange(this.#pipeline.applier.index);
     this.donor.abortAll();
     this.onClusterChange?.();

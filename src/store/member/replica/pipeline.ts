@@ -13,6 +13,7 @@ import { ProposalDrain } from "../loop/proposal-drain.ts";
 import { Proposals } from "../loop/proposals.ts";
 import { RaftLoop, type RaftLoopHandler } from "../loop/raft-loop.ts";
 import { ReadRounds } from "../loop/read-rounds.ts";
+import { SequenceScreen } from "../loop/sequence-screen.ts";
 import { Ticker } from "../loop/ticker.ts";
 import { minPauseMs } from "../metrics/pauses.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
@@ -57,6 +58,8 @@ export function createPipeline(
     hasReadersBefore: (index) => poll.hasReadersBefore(index),
     guard: (slice) => loop.withCore(slice),
   });
+  applier.sequences.reset(dependencies.lastApplied);
+  const screen = new SequenceScreen({ raw: dependencies.raw, sequences: applier.sequences });
   const poll = new AppliedPoll({ ...dependencies, ids, applier, reads });
   const handover = new Handover(options, { ...dependencies, service: handler.service });
   const loop: RaftLoop = new RaftLoop({
@@ -66,6 +69,7 @@ export function createPipeline(
     appliedTerm: () => (store.unapplied ? 0 : dependencies.stateMachine.appliedTerm),
     pauses: metrics.pauses,
     proposals,
+    screen,
     reads,
     poll,
     applier,
@@ -78,6 +82,8 @@ export function createPipeline(
       },
       onLogRefused: (error) => {
         if (!loop.isSingleMember) loop.withCore(() => handover.onLogRefused(error));
+        // The core may discard its unwritten entries.
+        screen.reset();
         return handler.onLogRefused(error);
       },
       onSoftState: (state) => {

@@ -12,6 +12,7 @@ import type { Transport } from "../../peer/types.ts";
 import type { LogStorage } from "../../raft/log-storage.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { HardState } from "../../raft/types.ts";
+import type { WalRecovered } from "../../wal/recover.ts";
 import type { FairWritesOptions } from "../admission/fair-writes.ts";
 import type { StateMachine } from "../apply/state-machine.ts";
 import type { PeerCalls } from "../cluster/peer-calls.ts";
@@ -81,6 +82,8 @@ export interface ReplicaDependencies {
   readonly storage: LogStorage;
   /** The hard state that was recovered from the WAL. */
   readonly hardState: HardState;
+  /** The starts of the last entries that the store had applied when it was opened. */
+  readonly lastApplied: WalRecovered["lastApplied"] | undefined;
   readonly transport: Transport;
   readonly calls: PeerCalls;
   readonly snapshots: SnapshotExchange;

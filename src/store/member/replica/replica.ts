@@ -16,6 +16,7 @@ import type { Reconfigurer } from "../cluster/reconfigurer.ts";
 import type { ScrubResult } from "../damage/scrubber.ts";
 import type { DiskProbe } from "../disk/disk-probe.ts";
 import type { Replication } from "../loop/replication.ts";
+import type { SequenceTable } from "../loop/sequence-table.ts";
 import type { DowngradeInfo } from "../membership/membership.ts";
 import type { MemberMetrics } from "../metrics/member-metrics.ts";
 import type { ServiceStatus } from "../service/service-state.ts";
@@ -49,6 +50,7 @@ export interface Replica extends Replication {
   /** Users, roles and permissions as of the last applied command. */
   readonly auth: AuthStore;
   readonly writeQueues: WriteHolds;
+  readonly sequences: Pick<SequenceTable, "answer" | "position">;
 
   /** Resolves when all requested compactions have finished and their deletions are on disk. */
   whenCompacted(): Promise<void>;

@@ -17,6 +17,7 @@ import {
   identityHeaders,
   paths,
   pollHeader,
+  screenHeader,
 } from "../peer-protocol.ts";
 import { isRemovalNotice, readReply } from "../peer-request.ts";
 import type { PeerAddress } from "../peer-url.ts";
@@ -84,6 +85,7 @@ export class StreamReader {
         [archiveHeader.name]: archiveHeader.value,
         [pollHeader.name]: pollHeader.value,
         [forwardHeader.name]: forwardHeader.value,
+        [screenHeader.name]: screenHeader.value,
         [healthHeader.name]: healthHeader.value,
       },
     });
