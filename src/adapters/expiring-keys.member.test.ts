@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import { Client } from "../client/client.ts";
 import { connectTransport } from "../client/connection/grpc-transport.ts";
+import { unnumbered } from "../client/testing/unnumbered.ts";
 import { Portal } from "../portal.ts";
 import { ExpiringKeys } from "./expiring-keys.ts";
 import { PortalRateLimitStore } from "./express-rate-limit.ts";
@@ -16,11 +17,14 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-/** Returns a client whose next `losses.count` writes are applied, and then fail with `losses.code`. */
-function lossyClient() {
+/**
+ * Returns a client whose next `losses.count` writes are applied, and then fail with `losses.code`. Its
+ * writes have no numbers by default, as on etcd.
+ */
+function lossyClient(adapt = unnumbered) {
   const { endpoints } = portal;
   const limits = { connectTimeoutMs: 60_000, maxReceiveMessageBytes: 1e6 };
-  const real = connectTransport({ endpoints, tls: undefined, ...limits });
+  const real = adapt(connectTransport({ endpoints, tls: undefined, ...limits }));
   const txns = { reads: 0, conflicts: 0 };
   const losses = { count: 0, code: Status.UNAVAILABLE as StatusCode, meanwhile: async () => {} };
   const lose = async <Response>(response: Response) => {
@@ -45,6 +49,21 @@ function lossyClient() {
   onTestFinished(() => client.close());
   return { client, losses, txns };
 }
+
+test("on Portal, writes succeed and hits count once although replies are lost", async () => {
+  const { client, losses } = lossyClient((transport) => transport);
+  const keys = new ExpiringKeys(client, "numbered/");
+  const limits = new PortalRateLimitStore(client, "numbered");
+  limits.init({ windowMs: 600_000 });
+  const lose = <Result>(write: () => Promise<Result>) => {
+    losses.count = 2;
+    return write().finally(() => expect(losses.count).toBe(0));
+  };
+  await lose(() => keys.set("a", "1", 600_000));
+  expect(await lose(() => keys.delete("a"))).toBe(true);
+  for (const totalHits of [1, 2])
+    expect(await lose(() => limits.increment("ann"))).toMatchObject({ totalHits });
+});
 
 test("a write, a delete and a clear are not sent again if their reply is lost", async () => {
   const { client, losses } = lossyClient();

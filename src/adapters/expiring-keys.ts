@@ -5,8 +5,8 @@
 // since the epoch or as "Infinity", and a space. Reads ignore an expired value, and its lease only
 // reclaims the space.
 //
-// No write here is `repeatable`. If a member fails before it replies, an update of an existing key
-// continues on another member, because its comparison defeats the first copy. Any other write fails.
+// No write here is `repeatable`. On Portal, each one survives a lost reply because of its number. On etcd,
+// only an update of an existing key does, because its comparison defeats the first copy.
 
 import { asBuffer, sharedBytes } from "../base/bytes.ts";
 import { insteadOf, type OptionKinds } from "../base/options/option-rules.ts";

@@ -34,13 +34,15 @@ export interface CallOptions {
    */
   readonly token?: string;
   /**
-   * Declares the call idempotent, so that the client retries it even if it may already have been
-   * executed. An attempt that a silent member received can still take effect after the call has
-   * returned.
+   * Declares the call idempotent, so that the client retries it even where it could take effect twice,
+   * as on etcd. An attempt that a silent member received can then still take effect after the call has
+   * returned. On Portal, writes of keys and leases are retried without this option.
    */
   readonly repeatable?: boolean;
-  /** @internal Called before a repeatable write is sent again after an attempt in doubt. */
+  /** @internal Called before a repeatable write is sent again in a way that may apply it twice. */
   readonly onResend?: () => void;
+  /** @internal Is kept at the number of effects that the call's write may have had so far. */
+  readonly tally?: { copies: number };
   /** @internal For the release of a lock, the `CallOrder.position` at which it was acquired. */
   readonly heldSince?: number | undefined;
 }
@@ -65,6 +67,7 @@ export const callKinds = {
   token: Kind.secret,
   repeatable: Kind.boolean,
   onResend: { ...Kind.function, isInternal: true },
+  tally: { ...Kind.any, isInternal: true },
   heldSince: { ...Kind.number, isInternal: true },
 } as const;
 

@@ -398,7 +398,7 @@ function tokenSource(
     const deadlineMs = systemClock.now() + leftMs;
     const limits = { timeoutMs: Math.max(1, leftMs), ...(signal && { signal }) };
     const send = () => transport.auth.authenticate(credentials, limits);
-    const tracking = { patienceMs: patienceFor(leftMs), staysOpen: true, shouldResend: () => true };
+    const tracking = { patienceMs: patienceFor(leftMs), onLeft: () => "race" as const };
     return (transport.failover?.track(send, tracking) ?? send()).catch((error: unknown) => {
       if (!(error instanceof OpenAttempt)) throw error;
       return error.race((decided) => logIn(deadlineMs - systemClock.now(), decided), signal);

@@ -9,9 +9,8 @@
 //    executes the writes of a connection in the order of their arrival, and announces that. The line is
 //    not kept for a server that does not, because waiting would gain nothing.
 //
-// Rule 1 alone would limit a key to one write per round trip. On Portal, a write may therefore ride
-// behind an unanswered write of its key, if both leave in the same flight, which is one turn of the
-// event loop. A later flight could reach another member or another leader first, so it has to wait.
+// Rule 1 alone limits a key to one write per round trip, which is the rule for etcd. A write need not wait
+// for a numbered one in flight, because their sequence keeps the order (write-sequence.ts).
 //
 // A write that waits for a silent member or for application code would stop the line for all keys. It is
 // stalled instead: the line no longer waits for it, or for the calls behind it in its lanes.
@@ -25,7 +24,7 @@ import { PortalError } from "../errors.ts";
 import { type Lane, Lanes } from "./lanes.ts";
 import { overlapBurst } from "./overlap-burst.ts";
 import { Stalls } from "./stalls.ts";
-import { type Access, type Flight, type Stall, Turn } from "./turn.ts";
+import { type Access, type Stall, Turn } from "./turn.ts";
 
 /** The limit of unfinished calls. Further ones fail. */
 export const maxCalls = 200_000;
@@ -51,10 +50,6 @@ export class CallOrder {
   readonly #line = new Map<number, Turn>();
   #head = 1;
   #keepsLine = true;
-  #flight: Flight | undefined;
-  #lastSent: Turn | undefined;
-  /** The writes that may be sent again once the fate of their riders is known. */
-  readonly #retries = new Set<Turn>();
   /**
    * The only unfinished call, which is in no lane. A program that awaits each call needs no lanes, so a
    * turn joins them only when a second call is made.
@@ -114,68 +109,61 @@ export class CallOrder {
     const { earlier } = turn;
     const followsLine = turn.access.kind === "write" && this.#keepsLine;
     if (followsLine && turn.position > this.#head) return false;
-    if (turn.hasRider && turn.flight?.unanswered) return false;
     while (earlier.length > 0 && !turn.waitsFor(earlier.at(-1) as Turn)) earlier.pop();
-    const obstacle = earlier.findLast((other) => !this.#mayPass(turn, other));
-    turn.hasMissedFlight ||= obstacle?.state === "sent" && obstacle.access.kind === "write";
-    // Waiting for all flights lets the whole backlog leave in one. Otherwise, two busy keys that are
-    // out of step would stop the line at every write.
-    const isFlying = this.#lastSent?.state === "sent" && !this.#lastSent.isAside;
-    return !obstacle && !(followsLine && !turn.isAside && turn.hasMissedFlight && isFlying);
+    return earlier.findLast((other) => !mayPass(turn, other)) === undefined;
   }
 
   /** Resolves when the turn is ready or finished. Only one caller may wait at a time. */
   whenReady(turn: Turn): Promise<void> {
-    if (turn.hasRider) this.#retries.add(turn);
     return new Promise((resolve) => {
       turn.onReady = resolve;
       this.#wake(turn);
     });
   }
 
-  /** Reports whether another attempt of this write could undo a later one. */
-  isOvertaken({ hasRider, flight, position }: Turn): boolean {
-    return hasRider && Number(flight?.lastRider) > position;
-  }
-
   /** Reports that the call is sending its request in this very microtask. */
   markSent(turn: Turn): void {
     if (turn.access.kind !== "write") return;
-    if (!this.#flight) process.nextTick(() => this.#endFlight());
-    this.#flight ??= { unanswered: 0, lastRider: 0 };
-    this.#flight.unanswered++;
-    turn.flight = this.#flight;
     turn.state = "sent";
-    turn.hasRider = turn.hasMissedFlight = false;
-    this.#lastSent = turn;
-    for (const other of turn.earlier)
-      other.hasRider ||= other.state === "sent" && turn.waitsFor(other);
-    for (const other of turn.later) this.#wake(other);
     this.#advance();
+  }
+
+  /** Reports that the write in flight has got a number, so that later ones may follow it at once. */
+  markNumbered(turn: Turn): void {
+    turn.isNumbered = true;
+    for (const other of turn.later) this.#wake(other);
   }
 
   /** Returns a write to its place, because its attempt was refused or will be repeated. */
   markUnsent(turn: Turn): void {
     if (turn.state !== "sent") return;
     this.#head = Math.min(this.#head, turn.position);
-    this.#land(turn, "waiting");
+    turn.state = "waiting";
     this.#advance();
   }
 
-  /** Reports that a plain write has succeeded with `leftMs` of its time limit to spare. */
+  /** Reports that a write may have taken effect, which rules out another try of those that it has passed. */
+  markEffect(turn: Turn): void {
+    if (turn.unclearedWrites === 0) return;
+    const turns = [turn];
+    for (const one of turns)
+      for (const other of one.earlier) {
+        if (other.isRead || other.isOvertaken || !one.waitsFor(other)) continue;
+        other.isOvertaken = true;
+        turns.push(other);
+      }
+  }
+
+  /** Reports that an unnumbered write has succeeded with `leftMs` of its time limit to spare. */
   reportPace(turn: Turn, roundTripMs: number, leftMs: number): void {
-    if (this.#keepsOrder() !== false) return;
     for (const other of overlapBurst(turn, roundTripMs, leftMs)) this.#wake(other);
   }
 
   /** Ends one of the turn's calls. Once all have ended, later calls proceed and this does nothing. */
   finish(turn: Turn): void {
     if (turn.calls === 0 || this.#count(turn, -1) > 0) return;
-    const { flight, position } = turn;
-    if (flight && turn.state === "sent" && turn.earlier.some((other) => other.hasRider))
-      flight.lastRider = Math.max(flight.lastRider, position);
-    this.#line.delete(position);
-    this.#land(turn, "finished");
+    this.#line.delete(turn.position);
+    turn.state = "finished";
     this.#wake(turn);
     if (turn === this.#lone) {
       this.#lone = undefined;
@@ -272,27 +260,6 @@ export class CallOrder {
     return found as Set<Turn>;
   }
 
-  /** Reports whether `turn` may be sent although `other` precedes it in a lane. */
-  #mayPass(turn: Turn, other: Turn): boolean {
-    const { access } = turn;
-    if (!turn.waitsFor(other)) return true;
-    if (other.access.kind === "read") return other.read.some(isBusy);
-    if (access.kind === "read") return isOnSilentMember(other);
-    const isRelease = access.heldSince !== undefined;
-    if (access.kind !== "write" || other.state !== "sent" || !this.#keepsOrder()) return false;
-    return other.flight === this.#flight || (isRelease && !isOnSilentMember(other));
-  }
-
-  #endFlight(): void {
-    this.#flight = undefined;
-  }
-
-  #land(turn: Turn, state: Turn["state"]): void {
-    const isLast = turn.state === "sent" && --(turn.flight as Flight).unanswered === 0;
-    turn.state = state;
-    if (isLast) for (const other of this.#retries) this.#wake(other);
-  }
-
   /** Moves the head to the first unsent write, and wakes the writes that the line no longer holds. */
   #advance(): void {
     const line = this.#line;
@@ -311,7 +278,6 @@ export class CallOrder {
     if (!turn?.onReady || (turn.calls > 0 && !this.isReady(turn))) return;
     turn.onReady();
     turn.onReady = undefined;
-    this.#retries.delete(turn);
   }
 
   #admit(): number {
@@ -330,6 +296,16 @@ export class CallOrder {
     turn.calls += step;
     return turn.calls;
   }
+}
+
+/** Reports whether `turn` may be sent although `other` precedes it in a lane. */
+function mayPass(turn: Turn, other: Turn): boolean {
+  const { access, sequence = other.sequence } = turn;
+  if (!turn.waitsFor(other)) return true;
+  if (other.access.kind === "read") return other.read.some(isBusy);
+  if (access.kind === "read") return isOnSilentMember(other);
+  const isInSequence = other.state === "sent" && other.isNumbered && other.sequence === sequence;
+  return access.kind === "write" && isInSequence;
 }
 
 function isBusy(lane: Lane<Turn>): boolean {

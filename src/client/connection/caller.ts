@@ -1,33 +1,23 @@
-// Runs the client's calls. It applies the deadline, attaches the auth token, retries failures and
-// converts errors to `PortalError`.
-//
-// Invariant: a write is retried only if it was certainly not executed, or if the caller has marked
-// it as repeatable.
+// Starts the client's calls, and holds what they share: the order, the sequences of writes, the auth
+// token and the default limits. unary-call.ts makes the attempts of each.
 
-import { anySignal, orAborted } from "../../base/async/abort.ts";
+import { orAborted } from "../../base/async/abort.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { delay } from "../../io/time/delay.ts";
-import { patienceFor } from "../../io/time/failover-timing.ts";
 import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import { Retries } from "../../rpc/retry/retries.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { type CallOptions, callRules, toTimeLimitMs } from "../call-options.ts";
-import {
-  ClosedError,
-  cancelled,
-  isFinalFailure,
-  markRefusal,
-  PortalError,
-  timedOut,
-  toPortalError,
-} from "../errors.ts";
+import { ClosedError, cancelled, type PortalError, timedOut, toPortalError } from "../errors.ts";
+import type { CallHost, Limits } from "./call-host.ts";
 import { CallOrder } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
-import { OpenAttempt } from "./open-attempt.ts";
 import type { Access, Stall, Turn } from "./turn.ts";
+import { UnaryCall } from "./unary-call.ts";
+import { WriteCopies } from "./write-copies.ts";
+import { WriteSequence } from "./write-sequence.ts";
 
 /** How often and how soon the client repeats a call that failed with UNAVAILABLE. */
 export interface RetryOptions {
@@ -44,7 +34,11 @@ export interface RetryOptions {
   readonly maxDelayMs: number;
 }
 
-export type CallKind = "read" | "write";
+/**
+ * A `grant` lets the server choose the lease's ID. If it cannot be numbered, it is repeated all the same,
+ * because that only leaves an unused lease, which expires. A `namedGrant` is not.
+ */
+export type CallKind = "read" | "write" | "grant" | "namedGrant";
 
 /** Returns the options for an operation's next call. See `Caller.shareTimeLimit`. */
 export type TimeLimit = () => CallOptions & { readonly timeoutMs: number };
@@ -56,7 +50,6 @@ type Send = <Request, Response>(
   rules?: CallRules,
   turn?: Turn,
 ) => Promise<Response>;
-type Limits = { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number };
 type CallRules = { read(options: CallOptions): CallOptions };
 
 export interface CallerOptions {
@@ -81,8 +74,7 @@ const staleTokenMessages: ReadonlySet<string> = new Set([
 ]);
 
 const loginGraceMs = 50;
-/** Time that is reserved before the deadline for the last attempt. */
-const lastAttemptMs = 50;
+const maxIdleSequences = 1_000;
 
 /**
  * Metadata for an anonymous call. It marks the call as coming from a gateway, so the server does
@@ -90,17 +82,18 @@ const lastAttemptMs = 50;
  */
 const anonymousMetadata = { "grpcgateway-accept": "*/*" };
 
-export class Caller {
+export class Caller implements CallHost {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly random: () => number;
   readonly order = new CallOrder(() => this.transport.keepsOrder?.());
   /** Closes a client that borrows its transport, if the transport's owner has been closed. */
   closeIfOrphaned: (() => void) | undefined;
-  /** The latest failure to reach the server, until a call succeeds. */
-  #outage: StatusError | undefined;
+  outage: StatusError | undefined;
+  readonly tokens: TokenSource | undefined;
   readonly #options: CallerOptions;
-  readonly #tokens: TokenSource | undefined;
+  readonly #sequences = new Map<string | undefined, WriteSequence>();
+  #maxSequences = maxIdleSequences;
   readonly #closing = new AbortController();
 
   constructor(options: CallerOptions, dependencies: CallerDependencies) {
@@ -108,7 +101,7 @@ export class Caller {
     this.transport = dependencies.transport;
     this.clock = dependencies.clock;
     this.random = dependencies.random;
-    this.#tokens = dependencies.tokens;
+    this.tokens = dependencies.tokens;
   }
 
   get closed(): boolean {
@@ -116,10 +109,13 @@ export class Caller {
   }
 
   get currentToken(): string | undefined {
-    return this.#tokens?.current;
+    return this.tokens?.current;
   }
 
-  /** Aborts when the client is closed. */
+  get allowsRetries(): boolean {
+    return this.#options.retry.attempts > 1;
+  }
+
   get closeSignal(): AbortSignal {
     return this.#closing.signal;
   }
@@ -147,120 +143,45 @@ export class Caller {
   }
 
   /**
-   * Runs `call` and retries it when that is safe and may succeed. Rejects with a `PortalError`.
+   * Runs `send` and retries it when that is safe and may succeed. Rejects with a `PortalError`.
    * Calls that accept more than `CallOptions` pass their own `rules`.
    */
-  async unary<Response>(
-    call: (options: RpcCallOptions) => Promise<Response>,
+  unary<Response>(
+    send: (options: RpcCallOptions) => Promise<Response>,
     kind: CallKind,
     rawOptions: CallOptions = {},
     rules: CallRules = callRules,
     turn?: Turn,
-    earlier?: OpenAttempt,
   ): Promise<Response> {
-    const options = rules.read(rawOptions);
-    let deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
-    const { signal } = options;
-    const repeatable = kind === "read" || (options.repeatable ?? false);
-    let retries: Retries | undefined;
-    let tokenRefreshes = 0;
-    let lastFailure: StatusError | undefined = earlier;
-    for (;;) {
-      if (this.closed)
-        throw new ClosedError("Client", { notExecuted: lastFailure?.notExecuted ?? true });
-      const token = options.token ?? this.#tokens?.current;
-      try {
-        // Nothing is awaited between these checks and the request, so each wait repeats them all.
-        if (token === undefined && this.#tokens)
-          await this.#logIn(this.#tokens, signal, deadlineMs);
-        // The writes under a lock have their own limits. A release that timed out with them would keep
-        // the lock, so the wait does not count toward its limit.
-        else if (turn?.access.heldSince && !this.order.isReady(turn)) {
-          const leftMs = deadlineMs - this.clock.now();
-          deadlineMs = await this.order.whenReady(turn).then(() => this.clock.now() + leftMs);
-        } else if (turn && !this.order.isReady(turn))
-          await this.waitForTurn(turn, { signal, timeoutMs: deadlineMs - this.clock.now() });
-        else if (turn && this.order.isOvertaken(turn)) throw overtaken(lastFailure);
-        else {
-          if (lastFailure?.notExecuted === false) options.onResend?.();
-          const rpc = this.#rpcOptions(signal, deadlineMs, token);
-          const response = await this.#send(call, rpc, kind, repeatable, turn);
-          this.#outage = undefined;
-          if (turn?.access.kind === "write") this.#finishWrite(turn, rpc, deadlineMs);
-          return response;
-        }
-      } catch (failure) {
-        if (failure instanceof OpenAttempt)
-          return this.#readAgain(failure, call, options, deadlineMs, turn);
-        const error = markRefusal(failure);
-        if (!(error instanceof StatusError)) throw error;
-        const mayRepeat = repeatable && error.code === Status.UNAVAILABLE;
-        if (turn && (mayRepeat || isFinalFailure(error))) this.order.markUnsent(turn);
-        if (this.closed && error.code === Status.CANCELLED)
-          throw new ClosedError("Client", { cause: error, notExecuted: error.notExecuted });
-        const ownToken = options.token === undefined ? token : undefined;
-        if (ownToken !== undefined && this.isStaleToken(error) && tokenRefreshes++ === 0) {
-          this.#tokens?.invalidate(ownToken);
-          continue;
-        }
-        // The time ran out while this attempt was connecting. The earlier failure names the cause.
-        if (lastFailure && error.notExecuted && error.code === Status.DEADLINE_EXCEEDED)
-          throw toPortalError(lastFailure);
-        if (error.notExecuted && error.code === Status.UNAVAILABLE) this.#outage = error;
-        retries ??= this.#newRetries();
-        if (!retries.allows(error, repeatable)) throw toPortalError(error);
-        // Once an attempt may have been executed, no later failure may claim the opposite.
-        if (lastFailure?.notExecuted !== false || !error.notExecuted) lastFailure = error;
-        if (await this.#pause(retries, deadlineMs, signal)) continue;
-        throw signal?.aborted ? cancelled(signal) : toPortalError(lastFailure);
-      }
+    try {
+      const options = rules.read(rawOptions);
+      const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
+      const isRead = kind === "read";
+      const isRepeatable = isRead || kind === "grant" || (options.repeatable ?? false);
+      // Only the writes of keys and leases have a turn or are grants, and only those can be numbered.
+      const hasSequence = kind === "write" ? turn !== undefined : !isRead;
+      const copies = hasSequence
+        ? new WriteCopies(this.#sequenceOf(options.token), this.order, turn, options.tally)
+        : undefined;
+      const call = { send, isRead, isRepeatable, options, deadlineMs, turn, copies };
+      return new UnaryCall(call, this).run();
+    } catch (error) {
+      return Promise.reject(error);
     }
   }
 
-  #readAgain<Response>(
-    earlier: OpenAttempt,
-    call: (options: RpcCallOptions) => Promise<Response>,
-    options: CallOptions,
-    deadlineMs: number,
-    turn: Turn | undefined,
-  ): Promise<Response> {
-    const { token, onResend } = options;
-    const timeoutMs = Math.max(1, deadlineMs - this.clock.now());
-    return earlier.race((signal) => {
-      const remaining = { token, onResend, signal, timeoutMs } as CallOptions;
-      return this.unary(call, "read", remaining, callRules, turn, earlier);
-    }, options.signal);
-  }
-
-  /** Makes one attempt. If its member goes silent, only a repeatable call leaves it. */
-  #send<Response>(
-    call: (options: RpcCallOptions) => Promise<Response>,
-    rpc: RpcCallOptions,
-    kind: CallKind,
-    repeatable: boolean,
-    turn: Turn | undefined,
-  ): Promise<Response> {
-    const { failover } = this.transport;
-    if (turn) this.order.markSent(turn);
-    if (failover === undefined) return call(rpc);
-    const ends: (() => void)[] = [];
-    const shouldResend = () => {
-      if (turn && !repeatable)
-        ends.push(this.order.delay(turn, "member"), this.order.stall(turn, "line"));
-      return repeatable;
-    };
-    const patienceMs = patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY);
-    const staysOpen = kind === "read";
-    const response = failover.track(() => call(rpc), { patienceMs, staysOpen, shouldResend });
-    return response.finally(() => ends.map((end) => end()));
-  }
-
-  #finishWrite(turn: Turn, { timeoutMs }: RpcCallOptions, deadlineMs: number): void {
-    if (turn.later.size > 0 && timeoutMs !== undefined) {
-      const leftMs = deadlineMs - this.clock.now();
-      this.order.reportPace(turn, timeoutMs - leftMs, leftMs);
+  /** A sequence belongs to one user, so each token that a call passes has its own. */
+  #sequenceOf(token: string | undefined): WriteSequence {
+    const sequences = this.#sequences;
+    let sequence = sequences.get(token);
+    if (sequence) return sequence;
+    if (sequences.size >= this.#maxSequences) {
+      for (const [key, { last }] of sequences) if (last === undefined) sequences.delete(key);
+      this.#maxSequences = Math.max(maxIdleSequences, 2 * sequences.size);
     }
-    this.order.finish(turn);
+    sequence = new WriteSequence(this.clock);
+    sequences.set(token, sequence);
+    return sequence;
   }
 
   /**
@@ -313,33 +234,7 @@ export class Caller {
 
   /** Returns the error for a wait that has timed out. An outage is the likely cause, if there is one. */
   timedOut(what: string): PortalError {
-    return (toPortalError(this.#outage) as PortalError) ?? timedOut(`while waiting for ${what}`);
-  }
-
-  /**
-   * Waits for the next attempt, and returns false if there is none. A backoff that would outlast the
-   * deadline is shortened, so that a server that starts late is still reached.
-   */
-  async #pause(retries: Retries, deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
-    if (!retries.hasMore) return false;
-    const leftMs = deadlineMs - this.clock.now();
-    const isLast = leftMs <= 2 * lastAttemptMs;
-    const delayMs = isLast ? leftMs : Math.min(retries.nextDelayMs(), leftMs - lastAttemptMs);
-    await this.#sleep(delayMs, signal);
-    retries.count();
-    // A member that asks its clients to leave answers faster than another one can be connected. The
-    // last attempt therefore waits for the move, but keeps half of the remaining time for itself.
-    const departure = this.transport.failover?.departure;
-    if (departure && !retries.hasMore)
-      await this.#sleep((deadlineMs - this.clock.now()) / 2, signal, departure);
-    return !isLast && !signal?.aborted;
-  }
-
-  /** Resolves early if a signal aborts or the client is closed. */
-  async #sleep(delayMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
-    const wait = anySignal([...signals, this.closeSignal]);
-    await delay(this.clock, delayMs, wait.signal);
-    wait.dispose();
+    return (toPortalError(this.outage) as PortalError) ?? timedOut(`while waiting for ${what}`);
   }
 
   /**
@@ -370,15 +265,14 @@ export class Caller {
   ): Promise<RpcCallOptions> {
     const { signal, token } = options;
     const deadlineMs = this.#deadlineOf(options, Number.POSITIVE_INFINITY);
-    const tokens = this.#tokens;
-    const credentials = token ?? (tokens && (await this.#logIn(tokens, signal, deadlineMs)));
+    const credentials = token ?? (this.tokens && (await this.logIn(signal, deadlineMs)));
     const allMetadata = { hasleader: "true", ...this.#options.metadata, ...metadata };
-    return this.#rpcOptions(signal, deadlineMs, credentials, allMetadata);
+    return this.rpcOptions(signal, deadlineMs, credentials, allMetadata);
   }
 
   /** Records a stream failure. If a stale token caused it, the next call logs in again. */
   recordStreamFailure(error: unknown): void {
-    if (this.isStaleToken(error)) this.#tokens?.invalidateCurrent();
+    if (this.isStaleToken(error)) this.tokens?.invalidateCurrent();
   }
 
   /**
@@ -386,7 +280,7 @@ export class Caller {
    * or is missing.
    */
   isStaleToken(error: unknown): boolean {
-    if (this.#tokens === undefined || !(error instanceof StatusError)) return false;
+    if (this.tokens === undefined || !(error instanceof StatusError)) return false;
     return staleTokenMessages.has(error.message);
   }
 
@@ -407,7 +301,7 @@ export class Caller {
    * Builds the RPC options for one attempt. An infinite deadline sends no timeout, and an empty
    * token makes the call anonymous.
    */
-  #rpcOptions(
+  rpcOptions(
     signal: AbortSignal | undefined,
     deadlineMs: number,
     token: string | undefined,
@@ -427,14 +321,14 @@ export class Caller {
    * Waits for a token. If this call times out or is cancelled, the shared login continues for other
    * calls.
    */
-  #logIn(tokens: TokenSource, signal: AbortSignal | undefined, deadlineMs: number) {
+  logIn(signal: AbortSignal | undefined, deadlineMs: number): Promise<string | undefined> {
     // The login may have the same deadline as this call, and its own error is more informative.
     // The grace period lets that error arrive first.
     const timeoutMs = deadlineMs + loginGraceMs - this.clock.now();
-    return this.waitFor("the login", { signal, timeoutMs }, () => tokens.get());
+    return this.waitFor("the login", { signal, timeoutMs }, () => this.tokens?.get());
   }
 
-  #newRetries(): Retries {
+  newRetries(): Retries {
     const { attempts, minDelayMs, maxDelayMs } = this.#options.retry;
     const backoff = { initialMs: minDelayMs, maxMs: maxDelayMs, jitter: "half" } as const;
     return new Retries(
@@ -442,10 +336,4 @@ export class Caller {
       this,
     );
   }
-}
-
-function overtaken(cause: StatusError | undefined): PortalError {
-  const text =
-    "Cannot retry the write: a later write has gone first. Repeat it if it still applies";
-  return new PortalError(Status.ABORTED, text, { cause, notExecuted: cause?.notExecuted ?? true });
 }

@@ -6,6 +6,8 @@ import { Portal } from "../../portal.ts";
 import { NativeClient } from "../../rpc/native/native-client.ts";
 import { Client, KeptKeys, op } from "../index.ts";
 import { FaultyLink } from "../testing/faulty-link.ts";
+import { unnumbered } from "../testing/unnumbered.ts";
+import { connectTransport } from "./grpc-transport.ts";
 
 let portal: Portal;
 beforeAll(async () => {
@@ -13,15 +15,18 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-/** Returns a client that is connected through a link, and that also knows the direct address. */
+/**
+ * Returns a client that is connected through a link, and that also knows the direct address. Its writes
+ * have no numbers, as on etcd. sim/client/exactly-once.test.ts covers those that have.
+ */
 async function connectThroughLink(dependencies = {}) {
   for (;;) {
     const link = await FaultyLink.to(portal.endpoints[0]);
     const direct = await FaultyLink.to(portal.endpoints[0]);
-    const client = new Client(
-      { endpoints: [link.address, direct.address], timeoutMs: 60_000 },
-      dependencies,
-    );
+    const endpoints = [link.address, direct.address];
+    const limits = { connectTimeoutMs: 3_000, maxReceiveMessageBytes: 1e6 };
+    const transport = unnumbered(connectTransport({ endpoints, tls: undefined, ...limits }));
+    const client = new Client({ endpoints, timeoutMs: 60_000 }, { ...dependencies, transport });
     const dispose = async () => {
       await client.close();
       await Promise.all([link, direct].map((one) => one[Symbol.asyncDispose]()));

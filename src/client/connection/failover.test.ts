@@ -32,7 +32,7 @@ test("a move cancels a stream that made a call while opening, as a resumed watch
       onOpen?.();
       return new Promise(() => undefined);
     };
-    void failover.track(work, { shouldResend: () => true });
+    void failover.track(work, { onLeft: () => "cancel" });
   };
   start(start);
   failover.check();
@@ -55,7 +55,7 @@ test("leaves a member whose copy of the data is damaged, although it passes the 
   onTestFinished(() => failover.close());
   const moved = once(failover.nextMove, "abort");
   const damage = new StatusError(Status.UNAVAILABLE, `${damagedDataPrefix}a block is damaged`);
-  const call = failover.track(() => Promise.reject(damage), { shouldResend: () => true });
+  const call = failover.track(() => Promise.reject(damage), { onLeft: () => "cancel" });
   await expect(call).rejects.toBe(damage);
   await moved;
 });

@@ -9,9 +9,9 @@
 // 2. If the member rejects the probe or sends nothing at all, the other endpoints are probed too.
 //    The first one to answer wins, and the current member takes part with a head start.
 // 3. After a move, streams and repeatable writes are cancelled, so that their callers retry them.
-//    All other calls stay on the old connection, where a slow member can still answer them. Reads
-//    are also sent to the new member (open-attempt.ts). A write is not raced in that way, because
-//    its second copy could then take effect after the caller's next write.
+//    All other calls stay on the old connection, where a slow member can still answer them. Reads and
+//    numbered writes are also sent to the new member (open-attempt.ts). Other writes are not raced in
+//    that way, because a second copy could take effect after the caller's next write.
 //
 // A member that fails a call because it is damaged or out of service may pass the probe. It is left for
 // any other member that answers. So is a learner. Its refusal becomes UNAVAILABLE, so that the caller
@@ -50,16 +50,20 @@ export interface FailoverDependencies {
   probe(channel: Channel, signal: AbortSignal): Promise<unknown>;
 }
 
+/**
+ * The fate of a call whose member is left. The call can `stay` in flight, or `track` rejects so that the
+ * caller repeats it. With `race`, it also stays in flight, and the rejection is an `OpenAttempt`.
+ */
+export type Fate = "stay" | "cancel" | "race";
+
 /** Describes a call to `Failover.track`. */
 export interface TrackOptions {
   /** How long the call may go unanswered before the member is checked. Streams omit it. */
   readonly patienceMs?: number;
   /** True for a stream that may wait indefinitely, so that only a probe reveals a silent member. */
   readonly isPassive?: boolean;
-  /** True if the call stays in flight while it is repeated. `track` then rejects with `OpenAttempt`. */
-  readonly staysOpen?: boolean;
-  /** Called when the call's member is left. Returns true if the caller will repeat the call. */
-  shouldResend(): boolean;
+  /** Called when the call's member is left. */
+  onLeft(): Fate;
 }
 
 interface TrackedCall {
@@ -135,12 +139,12 @@ export class Failover {
     this.#calls.add(call);
     this.#wakeAt(dueAtMs);
     try {
-      const response = await (options.staysOpen ? untilLeft(call, result) : result);
+      const response = await untilLeft(call, result);
       this.#recordTerm(response);
       return response;
     } catch (cause) {
       if (call.isAbandoned && cause instanceof StatusError && cause.code === Status.CANCELLED) {
-        throw new StatusError(Status.UNAVAILABLE, "The member stopped responding", { cause });
+        throw new StatusError(Status.UNAVAILABLE, OpenAttempt.text, { cause });
       }
       if (isLearnerRefusal(cause)) {
         this.check(options.patienceMs);
@@ -281,8 +285,9 @@ export class Failover {
 
   #abandon(call: TrackedCall): void {
     this.#calls.delete(call);
-    call.isAbandoned = call.options.shouldResend();
-    if (call.leaveOpen) call.leaveOpen();
+    const fate = call.options.onLeft();
+    call.isAbandoned = fate === "cancel";
+    if (fate === "race") call.leaveOpen?.();
     else if (call.isAbandoned) call.handle?.cancel();
   }
 

@@ -1,18 +1,19 @@
-// A read that is still in flight on a member that the client has left. That member may only be slow,
+// A read or a numbered write that is still in flight on a member that the client has left. That member may only be slow,
 // so its answer competes with the retry. If the read were cancelled instead, one that keeps every
 // member busy for a few seconds would move from member to member and never finish.
 
 import { anySignal } from "../../base/async/abort.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
-/** The rejection of `Failover.track` for such a read. Its receiver must call `race`. */
+/** The rejection of `Failover.track` for such a call. Its receiver must call `race`. */
 export class OpenAttempt extends StatusError {
-  readonly #response: Promise<unknown>;
+  static readonly text = "The member stopped responding";
+  readonly response: Promise<unknown>;
   readonly #cancel: () => void;
 
   constructor(response: Promise<unknown>, cancel: () => void) {
-    super(Status.UNAVAILABLE, "The member stopped responding");
-    this.#response = response;
+    super(Status.UNAVAILABLE, OpenAttempt.text);
+    this.response = response;
     this.#cancel = cancel;
   }
 
@@ -24,7 +25,7 @@ export class OpenAttempt extends StatusError {
     retry: (signal: AbortSignal) => Promise<Response>,
     outer?: AbortSignal,
   ): Promise<Response> {
-    const response = this.#response as Promise<Response>;
+    const response = this.response as Promise<Response>;
     const answered = new AbortController();
     response.then(() => answered.abort()).catch(() => {});
     const { signal, dispose } = anySignal([outer, answered.signal]);

@@ -99,7 +99,7 @@ export class SharedStream<Request, Response> {
     const options = await this.#caller.streamOptions({ signal });
     signal.throwIfAborted();
     const read = () => this.#read(options, backoff);
-    const tracking = { isPassive: this.#owner.isPassive ?? false, shouldResend: () => true };
+    const tracking = { isPassive: this.#owner.isPassive ?? false, onLeft: () => "cancel" as const };
     return this.#caller.transport.failover?.track(read, tracking) ?? read();
   }
 

@@ -26,12 +26,6 @@ export interface Access {
 const stallKinds = ["function", "schema", "line"] as const;
 export type Stall = (typeof stallKinds)[number];
 
-export interface Flight {
-  unanswered: number;
-  /** The position of the last rider that may have taken effect. */
-  lastRider: number;
-}
-
 export class Turn {
   readonly access: Access;
   readonly position: number;
@@ -51,10 +45,11 @@ export class Turn {
   /** The number of unfinished calls that share the turn. */
   calls = 0;
   hasLaterWrite = false;
-  flight: Flight | undefined;
-  hasRider = false;
-  /** True if the turn has had to wait for a write of its key in an earlier flight. */
-  hasMissedFlight = false;
+  /** The sequence of the turn's write, and whether the write in flight has a number in it. */
+  sequence: object | undefined;
+  isNumbered = false;
+  /** True if a later write of its keys may have taken effect, so that another try could undo it. */
+  isOvertaken = false;
   onReady: (() => void) | undefined;
   /** Asks a waiting update to start its functions before its turn. */
   startEarly: (() => void) | undefined;

@@ -179,8 +179,14 @@ test("a refused write is retried in its place, but not after a later write of it
   );
   await client.get("r");
   await expectInOrder(times(3, (at) => client.put("r", `${at}`)));
-  refusals = 1;
-  const [first] = await Promise.allSettled([client.put("r", "old"), client.put("r", "new")]);
+  // The first put is rejected, because its lease is gone. It would get another one too late.
+  const expiring = { ttlMs: 50_000 };
+  for (const _ of times(2, String)) await client.put("r", "earlier", expiring);
+  await portal.client.leases.revoke((await client.get("r"))!.lease);
+  const [first] = await Promise.allSettled([
+    client.put("r", "old", expiring),
+    client.put("r", "new"),
+  ]);
   expect(first).toMatchObject({ reason: { reason: "aborted", notExecuted: true } });
   expect((await client.get("r"))?.text).toBe("new");
 });

@@ -3,6 +3,9 @@
 // Invariant: a conflict is reported only if no request of this attempt has been applied or can still
 // be applied, so the caller may then compute the change again.
 //
+// On Portal, the write has a number, which settles a lost reply. The rest of this comment applies where
+// it has none, as on etcd.
+//
 // A request without an answer is in doubt. If it writes a key that existed, the same transaction is
 // sent again: that key's revision never returns, so at most one copy succeeds, however late it
 // arrives. A missing key gives no such guarantee, because it can be created and deleted in between.
@@ -14,7 +17,6 @@
 // own and would appear in the application's ranges and watches.
 
 import { StatusError } from "../../base/status.ts";
-import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
 import {
   type Compare,
   Compare_CompareResult as CompareResult,
@@ -27,7 +29,7 @@ import { toText } from "../bytes.ts";
 import { type CallOptions, callRules } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
 import type { Turn } from "../connection/turn.ts";
-import { hasReason, isFinalFailure, OutcomeUnknownError, toPortalError } from "../errors.ts";
+import { hasReason, OutcomeUnknownError } from "../errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { responseBody } from "./operation.ts";
@@ -83,47 +85,25 @@ export async function swap(
   const writes = steps.filter(({ before, after }) => after !== before);
   const names = () => namesOf(writes.map(({ key }) => key));
   const request = requestOf(steps, keyspace);
-  const send = (rpc: RpcCallOptions) => {
-    const sent = caller.transport.kv.txn(request, rpc);
-    if (writes.length > 0) countCopy(sent, doubt);
-    return sent;
-  };
-  const limits = { ...options, repeatable: writes.some(({ before }) => before) };
+  const send = writes.length > 0 ? caller.write : caller.read;
+  const limits = { ...options, tally: doubt, repeatable: writes.some(({ before }) => before) };
   let response: TxnResponse;
   try {
-    response = await caller.unary(
-      send,
-      writes.length > 0 ? "write" : "read",
-      limits,
-      callRules,
-      turn,
-    );
+    response = await send(caller.transport.kv.txn, request, limits, callRules, turn);
   } catch (error) {
-    const isRefused = doubt.copies === 1 && hasReason(error, "noSpace");
-    if (isRefused && (await isUnchanged(writes, options, dependencies))) doubt.copies = 0;
+    // etcd applies the write that exhausts its quota, and then reports this error.
+    if (writes.length > 0 && hasReason(error, "noSpace") && doubt.copies++ === 0)
+      if (await isUnchanged(writes, options, dependencies)) doubt.copies = 0;
     if (doubt.copies === 0 || !(error instanceof StatusError)) throw error;
     throw new OutcomeUnknownError(names(), error);
   }
   const revision = response.header?.revision ?? 0;
   if (response.succeeded) return { revision };
+  if (writes.length > 0) doubt.copies--;
   const found = pairsOf(response, keyspace);
   if (doubt.copies === 0 || steps.some((step, at) => wasOvertaken(step, found[at])))
     return { revision, found };
   throw new OutcomeUnknownError(names());
-}
-
-/** Counts a request until its outcome shows that it has not been applied. */
-function countCopy(sent: Promise<TxnResponse>, doubt: { copies: number }): void {
-  doubt.copies++;
-  sent.then(
-    ({ succeeded }) => {
-      if (!succeeded) doubt.copies--;
-    },
-    (error: StatusError) => {
-      // etcd applies the write that exhausts its quota, and then reports this error.
-      if (isFinalFailure(error) && !hasReason(toPortalError(error), "noSpace")) doubt.copies--;
-    },
-  );
 }
 
 /** Resolves to true if the keys are certainly as they were read. */

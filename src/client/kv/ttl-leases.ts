@@ -20,6 +20,7 @@
 
 import { latin1 } from "../../base/bytes.ts";
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
+import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
 import type { CallOptions } from "../call-options.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
 import { hasReason, isFinalFailure } from "../errors.ts";
@@ -201,6 +202,7 @@ export class TtlLeases {
     const TTL = Math.min((wholeMs + (isBusy ? slackMs : 0)) / 1_000, Number.MAX_SAFE_INTEGER);
     const ID =
       kind === "single-use" ? (singleUse.mark << 32n) + BigInt(Math.floor(random() * 2 ** 32)) : 0n;
+    const send = (rpc: RpcCallOptions) => transport.lease.leaseGrant({ TTL, ID }, rpc);
     const grant: Grant = {
       steadyMs: clock.now(),
       wallMs: clock.wallNow(),
@@ -211,8 +213,7 @@ export class TtlLeases {
       unanswered: 0,
       revision: 0,
       isOpen: kind !== "single-use",
-      // A repeated grant only leaves an unused lease, which expires.
-      id: this.#caller.read(transport.lease.leaseGrant, { TTL, ID }, options).then(({ ID }) => ID),
+      id: this.#caller.unary(send, "grant", options).then(({ ID }) => ID),
     };
     if (this.#latest.size >= 2 * maxOwners) this.#latest.clear();
     if (owner.length <= maxOwnerLength) this.#latest.set(name, grant);

@@ -247,14 +247,17 @@ describeStores("combined/", (store) => {
     expect(await outcomes(calls)).toEqual(["outcomeUnknown", "2"]);
   });
 
-  test("a lost reply is unknown to the writers, and the other callers run again", async () => {
+  test("a lost reply is unknown only to the writers on etcd", async () => {
     const client = intercepting(async (send, count) => {
       const response = await send();
       if (count === 1) throw new StatusError(Status.UNAVAILABLE, "the connection was lost");
       return response;
     });
     const calls = [increment, increment, () => undefined].map((one) => client.update("n", one));
-    expect(await outcomes(calls)).toEqual(["outcomeUnknown", "outcomeUnknown", "2"]);
+    const writers = process.env.PORTAL_TEST_STORE
+      ? ["outcomeUnknown", "outcomeUnknown"]
+      : ["1", "2"];
+    expect(await outcomes(calls)).toEqual([...writers, "2"]);
   });
 
   test("a hung function does not block the others, and a slow one alone runs once", async () => {

@@ -14,7 +14,7 @@ import type { LeaseKeepAliveResponse } from "../../wire/generated/rpc.ts";
 import type { CallOptions } from "../call-options.ts";
 import { callKinds, callRules, clientOptionRules, wholeNumber } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
-import { invalidArgument, PortalError } from "../errors.ts";
+import { hasReason, invalidArgument, PortalError } from "../errors.ts";
 import type { Keyspace } from "../kv/keyspace.ts";
 import { headerOf, type ResponseHeader } from "../kv/results.ts";
 import type { TtlLeases } from "../kv/ttl-leases.ts";
@@ -93,8 +93,7 @@ export class Leases {
   async #grant(TTL: number, options: GrantOptions): Promise<Lease> {
     const response = await this.#caller.unary(
       this.#timed((rpc) => this.#stubs.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc)),
-      // If the server chooses the ID, a repeated grant only leaves an unused lease, which expires.
-      options.id ? "write" : "read",
+      options.id ? "namedGrant" : "grant",
       options,
       grantRules,
     );
@@ -104,7 +103,12 @@ export class Leases {
       grantedTtlSeconds: response.TTL,
       header: headerOf(response),
     };
-    return this.#hold(grant, await this.#renewIfLate(response, options), options);
+    const startedMs = await this.#renewIfLate(response, options);
+    if (startedMs !== undefined || !response.isResent || options.id)
+      return this.#hold(grant, startedMs ?? response.startedMs, options);
+    // The lease has expired while its reply was lost.
+    const timeoutMs = Math.max(1, response.deadlineMs - this.#keepAlive.clock.now());
+    return this.#grant(TTL, { ...options, timeoutMs });
   }
 
   /**
@@ -116,7 +120,7 @@ export class Leases {
     options: CallOptions & Pick<GrantOptions, "onRenewed"> = {},
   ): Promise<Lease> {
     const response = await this.#renew(id, options, grantRules);
-    const startedMs = await this.#renewIfLate(response, options);
+    const startedMs = (await this.#renewIfLate(response, options)) ?? response.startedMs;
     const first = renewal(response, headerOf(response));
     invokeCallback(options.onRenewed, first);
     const grant = { id, grantedTtlSeconds: first.ttlSeconds, header: first.header };
@@ -129,30 +133,38 @@ export class Leases {
     return markHandled(this.#renew(id, options).then((one) => renewal(one, headerOf(one))));
   }
 
-  /** Adds each attempt's times to its own response, since an earlier attempt may answer first. */
+  /**
+   * Adds each attempt's times to its own response, since an earlier attempt may answer first. The copies
+   * of a numbered grant share a stamper, and each may get the lease that the first one has started.
+   */
   #timed<Response>(call: (rpc: RpcCallOptions) => Promise<Response>) {
+    let first: { readonly stamper: unknown; readonly startedMs: number } | undefined;
     return async (rpc: RpcCallOptions): Promise<Timed<Response>> => {
-      const startedMs = this.#keepAlive.clock.now();
-      const deadlineMs = startedMs + (rpc.timeoutMs ?? Number.POSITIVE_INFINITY);
-      return { ...(await call(rpc)), startedMs, deadlineMs };
+      const [{ stamper }, nowMs] = [rpc, this.#keepAlive.clock.now()];
+      const isResent = stamper !== undefined && stamper === first?.stamper;
+      if (!first || !isResent) first = { stamper, startedMs: nowMs };
+      const { startedMs } = first;
+      const deadlineMs = nowMs + (rpc.timeoutMs ?? Number.POSITIVE_INFINITY);
+      return { ...(await call(rpc)), startedMs, deadlineMs, isResent };
     };
   }
 
   /**
    * Returns the time from which a new lease's TTL counts. A call may have spent most of the TTL on
    * connecting or on a paused member. The lease would then count as lost before its first renewal is
-   * answered, so it is renewed before the application gets it.
+   * answered, so it is renewed before the application gets it. Returns undefined if it has expired.
    */
   async #renewIfLate(
-    { ID, TTL, startedMs, deadlineMs }: Timed<LeaseKeepAliveResponse>,
+    { ID, TTL, startedMs, deadlineMs, isResent }: Timed<LeaseKeepAliveResponse>,
     { keepAlive = true, signal, token }: GrantOptions,
-  ): Promise<number> {
+  ): Promise<number | undefined> {
     const [nowMs, ttlMs] = [this.#keepAlive.clock.now(), TTL * 1000];
     const timeoutMs = Math.min(ttlMs, deadlineMs - nowMs);
-    if (!keepAlive || nowMs - startedMs < ttlMs / 2 || timeoutMs <= 0) return startedMs;
+    if (!(keepAlive || isResent) || nowMs - startedMs < ttlMs / 2 || timeoutMs <= 0)
+      return startedMs;
     return this.#renew(ID, { signal, token, timeoutMs } as CallOptions).then(
       (renewed) => renewed.startedMs,
-      () => startedMs,
+      (error: unknown) => (hasReason(error, "leaseNotFound") ? undefined : startedMs),
     );
   }
 
@@ -277,7 +289,11 @@ export class Leases {
 }
 
 /** A response with the start and the deadline of its attempt, on the clock for leases. */
-type Timed<Response> = Response & { readonly startedMs: number; readonly deadlineMs: number };
+type Timed<Response> = Response & {
+  readonly startedMs: number;
+  readonly deadlineMs: number;
+  readonly isResent: boolean;
+};
 
 /**
  * Rounds a TTL up to the whole seconds that the store uses. Throws for a non-numeric TTL, which

@@ -89,26 +89,6 @@
 # The adapters
 
 - releases: [0.4.0]
-  reason: temporary
-  why: The adapters do not resend a write whose reply is lost, because its late copy could still be applied. Exactly-once writes will allow that again.
-  tests:
-    src/adapters/expiring-keys.member.test.ts:
-      - a write, a delete and a clear succeed although their reply is lost
-      - after a lost reply, the rate limiter errs toward the limit
-      - an increment gives up if every reply is lost
-
-- releases: [0.4.0]
-  reason: temporary
-  why: For the same reason, an unconditional write fails if it is in flight when the leader is killed.
-  sometimes: true
-  tests:
-    test/interop/adapters/adapters.process.test.mjs:
-      - three members > @keyv/test-suite > values > value can be an object containing a buffer
-      - three members > @keyv/test-suite > namespaces > namespaced clear
-      - three members > unstorage > lists and clears thousands of items
-      - three members > no request through a
-
-- releases: [0.4.0]
   reason: internals
   why: The test counts reads as Txn requests on the internal transport, and they are now Range requests.
   tests:

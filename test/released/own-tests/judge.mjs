@@ -13,7 +13,7 @@
  * @property {boolean} [hangs] The tests would wait for their timeout, so they are skipped.
  */
 
-export const reasons = ["internals", "wrong result", "contradiction", "temporary"];
+export const reasons = ["internals", "wrong result", "contradiction"];
 
 /**
  * Sorts the failures into expected and unexpected ones, and finds the stale titles of the list. A

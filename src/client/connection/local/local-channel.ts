@@ -68,11 +68,11 @@ export class LocalChannel implements LocalCallOwner {
     this.maxReceiveMessageBytes = options.maxReceiveMessageBytes;
   }
 
-  /** Supports the options that `Caller` sets: `metadata`, `signal` and `timeoutMs`. */
+  /** Supports the options that `Caller` sets: `metadata`, `signal`, `stamper` and `timeoutMs`. */
   readonly start: StartCall = ({ path, kind }, options, listener) => {
-    const { metadata, signal, timeoutMs = Number.POSITIVE_INFINITY } = options;
+    const { metadata, signal, stamper, timeoutMs = Number.POSITIVE_INFINITY } = options;
     const headers = this.#headersOf(path, metadata);
-    const request = { headers, isUnary: kind === "unary", signal, timeoutMs };
+    const request = { headers, isUnary: kind === "unary", signal, stamper, timeoutMs };
     const call = new LocalClientCall(request, this, listener);
     if (this.#isClosed) call.abort(channelClosing);
     else if (this.#due.length + this.#waiting.size >= this.#options.maxCalls)

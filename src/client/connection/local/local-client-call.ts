@@ -5,7 +5,11 @@ import { asBuffer, unsharedCopy } from "../../../base/bytes.ts";
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { CallWatch, type WatchedCall } from "../../../rpc/grpc/client/call-watch.ts";
-import type { ClientCallHandle, ClientCallListener } from "../../../rpc/grpc/client-types.ts";
+import type {
+  ClientCallHandle,
+  ClientCallListener,
+  RequestStamper,
+} from "../../../rpc/grpc/client-types.ts";
 import type { DeadlineWheel } from "../../../rpc/grpc/deadline-wheel.ts";
 import {
   cancelled,
@@ -23,11 +27,13 @@ import { MessageReader } from "../../../rpc/grpc/message-reader.ts";
 import { Metadata } from "../../../rpc/grpc/metadata.ts";
 import { causeTrailer, UnsentTrailers } from "../../../rpc/grpc/rpc-error.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
+import { receiptTrailer } from "../../../wire/write-numbers.ts";
 
 export interface LocalClientCallOptions {
   readonly headers: HeaderList;
   readonly isUnary: boolean;
   readonly signal: AbortSignal | undefined;
+  readonly stamper: RequestStamper | undefined;
   readonly timeoutMs: number;
 }
 
@@ -89,10 +95,15 @@ export class LocalClientCall implements ClientCallHandle, LocalCallListener, Wat
 
   /** Starts the call on the member. */
   open(): void {
-    const { headers, signal, isUnary } = this.#options;
+    const { headers, signal, stamper, isUnary } = this.#options;
+    const { connection } = this.#owner;
     if (signal?.aborted) return this.abort(cancelled);
+    const refusal = stamper?.admit(connection.announcement);
+    if (refusal) return this.abort(failureOf(refusal.code, refusal.message));
     this.#isSent = true;
-    const stream = this.#owner.connection.open(headers, this, this.#onlyRequest);
+    const request = this.#onlyRequest;
+    const stamped = request && stamper?.stamp(request, 0, request.length);
+    const stream = connection.open(headers, this, stamped ?? request);
     this.#onlyRequest = undefined;
     if (typeof stream === "string")
       return this.#finish(Status.UNAVAILABLE, stream, new UnsentTrailers());
@@ -187,9 +198,10 @@ export class LocalClientCall implements ClientCallHandle, LocalCallListener, Wat
     if (reader.failure !== undefined) this.abort(reader.failure);
   }
 
-  onEnd(code: StatusCode, message: string, cause?: string): void {
-    const trailers =
-      code === Status.OK ? noTrailers : Metadata.fromHeaders(cause ? [causeTrailer, cause] : []);
+  onEnd(code: StatusCode, message: string, cause?: string, receipt?: string): void {
+    const trailers = code === Status.OK ? noTrailers : new Metadata();
+    if (cause) trailers.appendUnchecked(causeTrailer, cause);
+    if (receipt) trailers.appendUnchecked(receiptTrailer, receipt);
     if (this.#unread === undefined) this.#finish(code, message, trailers);
     else this.#status = [code, message, trailers];
   }
