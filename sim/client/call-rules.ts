@@ -12,6 +12,7 @@ import { type KeyState, KeyTimeline } from "./key-timeline.ts";
 
 export const Rule = {
   once: "a write takes effect at most once",
+  known: "a call fails only if its time runs out",
   revision: "a revision identifies its value",
   keyOrder: "calls on a key keep their order",
   writeOrder: "plain writes keep their order",
@@ -24,10 +25,11 @@ export const Rule = {
 /** With more unfinished writes of a key than this, a read may see a later one. */
 const maxStrictWrites = 8;
 
+/** `order` says when plain writes keep their order across keys. */
 export function checkCalls(
   calls: readonly Call[],
   events: readonly ObservedEvent[],
-  keepsOrder: boolean,
+  order: "never" | "undisturbed" | "always",
   report: Report,
 ): void {
   const eventsByKey = partition(events, ({ key }) => key);
@@ -45,13 +47,28 @@ export function checkCalls(
   const lastWrites = new Map<string, Call>();
   for (const call of calls) {
     for (const guarded of call.waitsFor ?? []) checkOrder(Rule.release, guarded, call);
-    if (call.isDisturbed) continue;
     const isSlow = call.end.atMs - call.start.atMs > (call.maxCalmMs ?? Infinity);
-    if (!call.wasRefused && (isSlow || (call.error && !call.mayFail && !isLimited(call))))
+    if (
+      !call.isDisturbed &&
+      !call.wasRefused &&
+      (isSlow || (call.error && !call.mayFail && !isLimited(call)))
+    )
       report({ property: Rule.calm, text: describeCall(call) });
+    const keepsOrder = order === "always" || (order === "undisturbed" && !call.isDisturbed);
     if (!keepsOrder || !call.isPlain || !call.answer) continue;
     checkOrder(Rule.writeOrder, lastWrites.get(call.client), call);
     if (!call.waitsForCode) lastWrites.set(call.client, call);
+  }
+}
+
+/** Checks the promise for members that forget nothing. No call has a shorter limit unless it `mayFail`. */
+export function checkOutcomes(calls: readonly Call[], timeoutMs: number, report: Report): void {
+  for (const call of calls) {
+    const { error, mayFail, start, end, effect } = call;
+    // A recipe also fails if its lease is lost.
+    if (!error || mayFail || effect === "none" || effect === "publish" || isLimited(call)) continue;
+    if (end.atMs - start.atMs < timeoutMs - 1)
+      report({ property: Rule.known, text: describeCall(call) });
   }
 }
 

@@ -37,6 +37,9 @@ export class ClientNetwork {
   readonly links = new Set<Link>();
   /** New connections are refused until this time. */
   refusesUntilMs = 0;
+  refuses: (machine: Machine) => boolean = () => false;
+  /** False for a member that acts as 0.5.0, which announces no position for numbered writes. */
+  isCurrent: (machine: Machine) => boolean = () => true;
   /** The path of new connections, in both directions. */
   path = fastPath;
   /** The flags and the limits file that a member reads before its first connection. */
@@ -71,7 +74,8 @@ export class ClientNetwork {
     const machine = machines.find(({ name }) => name === basename(path));
     const replica = machine?.replica;
     const client = basename(dirname(path));
-    if (!machine || !replica?.isReady || queue.nowMs < this.refusesUntilMs) {
+    const isOpen = replica?.isReady && queue.nowMs >= this.refusesUntilMs;
+    if (!machine || !isOpen || this.refuses(machine)) {
       this.onRefused(client);
       throw new Error(`connect ECONNREFUSED ${path}`);
     }
@@ -113,7 +117,9 @@ export class ClientNetwork {
     const { grpc } = memberGrpc(replica, new AbortController().signal, config, dependencies, slow);
     const handler = { ...grpc.sessionEvents, onStream: grpc.onStream };
     const host = new SessionHost(clock);
-    const options = { keepsOrder: this.#keepsOrder };
+    const announce = () =>
+      this.#keepsOrder && this.isCurrent(machine) ? replica.sequences.position : undefined;
+    const options = { keepsOrder: this.#keepsOrder, announce };
     return (link) => {
       const session = new ServerSession(link.memberEnd, handler, options, host);
       links.set(session, link);

@@ -12,6 +12,7 @@ import { parseLimits } from "../../src/store/config/limits-file.ts";
 import type { ObservedEvent, Violation } from "../checkers/history.ts";
 import { LeaseRules } from "../checkers/lease-rules.ts";
 import { EventLog } from "../event-log.ts";
+import type { Machine } from "../machine.ts";
 import { Observer } from "../observer.ts";
 import { ScriptedCluster } from "../scripted-cluster.ts";
 import { MemberClock } from "../world/member-clock.ts";
@@ -19,7 +20,7 @@ import { ProcessLife } from "../world/process-life.ts";
 import { Actor, type Move } from "./actor.ts";
 import { keyvMoves, limiterMoves, sessionMoves, storageMoves } from "./adapter-moves.ts";
 import { CallHistory, describeCall, isLimited, tagsOf } from "./call-history.ts";
-import { checkCalls, Rule } from "./call-rules.ts";
+import { checkCalls, checkOutcomes, Rule } from "./call-rules.ts";
 import { ClientNemesis } from "./client-nemesis.ts";
 import { ClientNetwork } from "./client-network.ts";
 import { kvMoves, typedMoves, updateBeforeSlowOne, updateMoves } from "./kv-moves.ts";
@@ -42,9 +43,17 @@ const programMs = 8000;
 /** Time for the last fault to end, for late requests to arrive and for kept keys to be restored. */
 const aftermathMs = 12_000;
 const maxRunMs = 300_000;
+const minTimeoutMs = 4000;
 
 /** Flushes are rare, because other simulations test the storage. */
-const memberOptions = { flushDelayMs: 10_000 };
+const memberOptions = { flushDelayMs: 60_000, flushChanges: 100_000 };
+/** These members soon forget numbered writes, by snapshots, restarts after a flush and evictions. */
+const forgetfulOptions = {
+  flushDelayMs: 300,
+  snapshotCount: 10,
+  snapshotCatchupEntries: 5,
+  maxSequenceTableBytes: 12_000,
+};
 const families = [
   kvMoves,
   kvMoves,
@@ -68,7 +77,8 @@ const tokenExpiryMs = 3100;
 
 /**
  * Runs one seed. In every third one, the members reorder requests as etcd does. Half of them have
- * users, whose tokens expire and whose writes are limited.
+ * users, whose tokens expire and whose writes are limited. Two of every five are hard for numbered
+ * writes: in one, the members are forgetful, and in the other, they change their release at each start.
  */
 export async function runClientSeed(
   seed: number,
@@ -87,6 +97,8 @@ class ClientWorld {
   readonly holders = new Map<string, Turn>();
   readonly #keepsOrder: boolean;
   readonly #hasUsers: boolean;
+  /** True if the members can always know the outcome of a write. */
+  readonly #knowsOutcomes: boolean;
   /** A few consecutive seeds thus cover the updates and the recipes. */
   readonly #mainFamily: readonly Move[];
   readonly #random: Random;
@@ -107,14 +119,13 @@ class ClientWorld {
 
   constructor(seed: number, recordsEvents: boolean) {
     const random = new Random(seed);
-    const cluster = new ScriptedCluster(
-      random.pick([1, 3, 3, 3, 3]),
-      random.uint32(),
-      memberOptions,
-    );
+    const [isForgetful, isMixed] = [seed % 5 === 2, seed % 5 === 0];
+    const options = isForgetful ? forgetfulOptions : memberOptions;
+    const cluster = new ScriptedCluster(random.pick([1, 3, 3, 3, 3]), random.uint32(), options);
     const now = () => cluster.queue.nowMs;
     this.#keepsOrder = seed % 3 !== 0;
     this.#hasUsers = seed % 4 < 2;
+    this.#knowsOutcomes = this.#keepsOrder && !isForgetful && !isMixed;
     this.#mainFamily = families[(3 * seed) % families.length] as readonly Move[];
     this.#random = random;
     this.#cluster = cluster;
@@ -129,6 +140,7 @@ class ClientWorld {
       ["auth-token-ttl", "1"],
       ["max-txn-ops", "1000"],
     ]);
+    if (isMixed) mixReleases(seed, cluster, this.#network);
     if (this.#hasUsers) this.#network.limits = limits;
     this.#network.onCall = (_, path) => {
       if (path.endsWith("/Authenticate") && this.#actors.length > 0) this.#logins++;
@@ -155,7 +167,9 @@ class ClientWorld {
       if (this.#hasUsers) await this.#drive(enableUsers(this.#newClient("setup", {})));
       await this.#drive(this.#runScript());
       await this.#drive(this.#runPrograms());
-      checkCalls(this.history.calls, this.#events, this.#keepsOrder, this.report);
+      const order = this.#knowsOutcomes ? "always" : this.#keepsOrder ? "undisturbed" : "never";
+      checkCalls(this.history.calls, this.#events, order, this.report);
+      if (this.#knowsOutcomes) checkOutcomes(this.history.calls, minTimeoutMs, this.report);
       this.#checkKeptKeys();
     } finally {
       await this.#drive(this.#closeClients()).finally(() => {
@@ -293,7 +307,9 @@ class ClientWorld {
 
   #newActor(random: Random): Actor {
     const name = `c${this.#actors.length}`;
-    const client = this.#newClient(name, { timeoutMs: random.pick([4000, 10_000, 10_000]) });
+    const client = this.#newClient(name, {
+      timeoutMs: random.pick([minTimeoutMs, 10_000, 10_000]),
+    });
     const actor = new Actor(name, client, random.fork(), this);
     this.#actors.push(actor);
     return actor;
@@ -319,4 +335,17 @@ class ClientWorld {
         });
     }
   }
+}
+
+/** Each process of a member acts as the current release, as 0.5.0, or as one that takes no forwards. */
+function mixReleases(seed: number, cluster: ScriptedCluster, network: ClientNetwork): void {
+  const { machines, peers } = cluster;
+  const releaseOf = (machine: Machine | undefined) =>
+    ["current", "0.5.0", "current", "0.4.0"][
+      machine ? (seed / 5 + machines.indexOf(machine) + machine.starts) % 4 : 0
+    ];
+  const byId = (id: bigint) => releaseOf(machines.find(({ memberId }) => memberId === id));
+  network.isCurrent = (machine) => releaseOf(machine) === "current";
+  peers.screensWrites = (id) => byId(id) === "current";
+  peers.takesForwards = (id) => byId(id) !== "0.4.0";
 }

@@ -57,6 +57,8 @@ export class PeerNetwork {
   filter: (message: Message) => Message | undefined = (message) => message;
   /** Returns false for a member that gets plain proposals and sends no health reports, as etcd and earlier releases do. */
   takesForwards: (id: bigint) => boolean = () => true;
+  /** False for a member that acts as 0.5.0, which takes forwards but no numbered writes of clients. */
+  screensWrites: (id: bigint) => boolean = () => true;
   readonly #machines = new Map<string, NetworkedMachine>();
   readonly #transports = new Map<string, SimulatedTransport>();
 
@@ -344,6 +346,10 @@ export class SimulatedTransport implements Transport {
   takesForwards(id: bigint): boolean | undefined {
     const hasExited = this.#world.exitedProcess(this.#machine.name, this.#peers.get(id) ?? "");
     return hasExited ? undefined : this.#world.takesForwards(id);
+  }
+
+  screensWrites(id: bigint): boolean {
+    return this.#world.screensWrites(id);
   }
 
   reportsHealth(id: bigint): boolean {
