@@ -104,7 +104,8 @@ export class EntryPrefix {
   /** Returns false if the entry has no prefix. */
   read(entry: Uint8Array): boolean {
     if (!hasPrefix(entry, 0, entry.length, entryPrefixBytes)) return false;
-    const [bytes, view] = [this.#bytes, this.#view];
+    const bytes = this.#bytes;
+    const view = this.#view;
     for (let at = PrefixAt.id; at < entryPrefixBytes; at++) bytes[at] = entry[at] as number;
     this.id = view.getFloat64(PrefixAt.id, true);
     this.sinceIndex = view.getFloat64(PrefixAt.since, true);

@@ -86,6 +86,26 @@
   tests:
     src/client/typed/value-encoder.member.test.ts: [refuses a copy under a new key, refuses a schema that would read the clock]
 
+- releases: [0.5.0]
+  reason: wrong result
+  why: The tests expect a write to fail, to stay behind or to count twice after a fault. It now takes effect once and succeeds.
+  tests:
+    src/adapters/expiring-keys.member.test.ts:
+      - a write, a delete and a clear are not sent again if their reply is lost
+      - after a lost reply, the rate limiter errs toward the limit and does not fail
+      - an increment is not repeated if it creates the key
+      - an update whose reply is lost succeeds, but never overwrites a later write
+    src/client/connection/failover.member.test.ts: ["leave a silent member, and a write is not repeated"]
+    src/client/connection/write-order.member.test.ts: [a refused write is retried in its place]
+    src/client/kv/update-batch.member.test.ts: [a lost reply is unknown to the writers]
+
+- releases: [0.3.0, 0.4.0, 0.5.0]
+  reason: wrong result
+  why: The test waits for a late copy of a lock's write to take effect, which its number now prevents.
+  hangs: true
+  tests:
+    src/client/connection/failover.member.test.ts: [late copies of repeated writes do not undo later writes]
+
 # The adapters
 
 - releases: [0.4.0]

@@ -141,7 +141,8 @@ export class KeptReply implements Proposer {
 
   /** Returns the proposer, which the caller must answer. */
   #finish(result: string | EtcdError): Proposer | undefined {
-    const [proposer, copy] = [this.#proposer, this.#copy];
+    const proposer = this.#proposer;
+    const copy = this.#copy;
     this.#result = result;
     this.#proposer = this.#copy = undefined;
     if (copy) this.answer(copy);
