@@ -319,6 +319,44 @@ describe("where no member can know", () => {
   );
 });
 
+scenario("the answer to an earlier number does not settle a later one", {}, async (world) => {
+  const [leader, paused, older] = world.machines;
+  world.network.isCurrent = (machine) => machine !== older;
+  world.network.refuses = (machine) => machine === older;
+  const client = await world.connect("c", [paused, leader, older], { auth: users[0]! });
+  await world.run(enableUsers(await world.connect("administrator", [leader])));
+  // The log rejects the first number for its missing user. The reply to the next number is lost.
+  paused.life.pause();
+  const write = client.put("k", "1").catch(({ reason }) => reason);
+  const revision = leader.replica!.store.currentRevision;
+  await world.cluster.pass(5000, () => leader.replica!.store.currentRevision > revision);
+  world.network.refuses = (machine) => machine !== older;
+  world.linkOf("c").clientEnd.destroy(new Error("read ECONNRESET"));
+  await world.cluster.pass(500);
+  paused.life.resume();
+  expect(await world.run(write)).toBe("unavailable");
+  expect((await world.run(client.get("k")))?.version).toBe(1);
+});
+
+scenario("a write is not tried again while a later one is left in doubt", {}, async (world) => {
+  const [leader, slow] = world.machines;
+  const client = await world.connect("c", [slow, leader]);
+  const expiring = { ttlMs: 50_000 };
+  for (const value of ["1", "2"]) await world.run(client.put("k", value, expiring));
+  const other = await world.connect("other", [leader]);
+  await world.run(other.leases.revoke((await world.run(other.get("k")))!.lease));
+  // The client moves to a member of 0.5.0. Only the first write's rejection arrives in time.
+  world.network.isCurrent = () => false;
+  const { memberEnd } = world.linkOf("c");
+  const { nowMs } = world.cluster.queue;
+  memberEnd.stalledUntilMs = nowMs + 3000;
+  const first = client.put("k", "old", expiring).catch(({ reason }) => reason);
+  await world.cluster.pass(50);
+  memberEnd.stalledUntilMs = nowMs + 4500;
+  await world.run(Promise.all([first, client.put("k", "new")]));
+  expect((await world.run(client.get("k")))?.text).toBe("new");
+});
+
 scenario("a client over its rate limit sends each write once", {}, async (world) => {
   const rates = [{ prefix: "limited/", "writes-per-second": 0.01, "write-burst": 1 }];
   world.network.limits = parseLimits({ rates }, "limits");

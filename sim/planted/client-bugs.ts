@@ -99,7 +99,16 @@ export const plantedClientBugs: readonly PlantedClientBug[] = [
     name: "writes of a key are pipelined on etcd too",
     breaks: Rule.keyOrder,
     maxSeeds: 20,
-    plant: () => replaceGetter(Channel, "keepsOrder", () => true),
+    plant: () =>
+      replaceMethod(
+        CallOrder,
+        "markSent",
+        (markSent) =>
+          function (this: CallOrder, turn) {
+            markSent.call(this, turn);
+            this.markNumbered(turn);
+          },
+      ),
   },
   {
     name: "an unlock does not wait for the writes under the lock",

@@ -40,8 +40,6 @@ export class UnaryCall<Response> {
   #retries: Retries | undefined = undefined;
   #hasRefreshedToken = false;
   #lastFailure: StatusError | undefined = undefined;
-  /** The latest attempt that is still in flight on a member that the client has left. */
-  #left: OpenAttempt | undefined = undefined;
   /** Ends the stalls of a write that waits for a silent member. */
   #endStalls: (() => void) | undefined = undefined;
 
@@ -64,7 +62,7 @@ export class UnaryCall<Response> {
         let isSent = false;
         try {
           // Nothing is awaited between these checks and the request, so each wait repeats them all.
-          const left = copies?.write.isStranded && this.#takeLeft();
+          const left = copies?.write.isStranded && this.#takeLeft(copies);
           const wait = !left && this.#waitToSend(token);
           if (wait) await wait;
           else {
@@ -145,8 +143,8 @@ export class UnaryCall<Response> {
 
   /** Continues on another member, while the earlier attempt may still answer. */
   #race(left: OpenAttempt): Promise<Response> {
-    this.#call.copies?.onLeft();
-    this.#lastFailure = this.#left = left;
+    this.#call.copies?.onLeft(left);
+    this.#lastFailure = left;
     this.#retries = undefined;
     return left.race((signal) => {
       this.#signal = signal;
@@ -157,14 +155,14 @@ export class UnaryCall<Response> {
   /** Handles a write that cannot be sent with its number again. Throws if its outcome stays unknown. */
   #leaveSequence(copies: WriteCopies): void {
     if (!copies.isOpen || this.#call.isRepeatable) copies.restart();
-    else if (this.#left) copies.leave();
+    else if (copies.left) copies.leave();
     else throw toPortalError(this.#doubt());
   }
 
   /** Returns the answer of the copy that is the last hope of a stranded write. */
-  #takeLeft(): Promise<Response> {
-    const { response } = this.#left as OpenAttempt;
-    this.#left = undefined;
+  #takeLeft(copies: WriteCopies): Promise<Response> {
+    const { response } = copies.left as OpenAttempt;
+    copies.left = undefined;
     this.#stall();
     return response as Promise<Response>;
   }
@@ -241,7 +239,7 @@ export class UnaryCall<Response> {
     if (!isLast) return;
     const { copies } = this.#call;
     // The copy on the member that was left may still answer.
-    if (copies?.isNumbered && this.#left && !this.#call.isRepeatable) copies.write.abandon();
+    if (copies?.left && !this.#call.isRepeatable) copies.write.abandon();
     else throw toPortalError(copies?.isOpen ? this.#doubt() : this.#lastFailure);
   }
 

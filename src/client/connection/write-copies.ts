@@ -15,6 +15,7 @@ import {
 import type { CallOptions } from "../call-options.ts";
 import { isFinalFailure } from "../errors.ts";
 import type { CallOrder } from "./call-order.ts";
+import type { OpenAttempt } from "./open-attempt.ts";
 import type { Turn } from "./turn.ts";
 import { SequencedWrite, type WriteSequence } from "./write-sequence.ts";
 
@@ -32,6 +33,8 @@ export class WriteCopies {
   write: SequencedWrite;
   /** The first failure of a copy that may have been applied, while that is in doubt. */
   doubt: StatusError | undefined = undefined;
+  /** The latest copy of `write` that is still in flight on a member that the client has left. */
+  left: OpenAttempt | undefined = undefined;
   readonly #order: CallOrder;
   readonly #turn: Turn | undefined;
   readonly #tally: CallOptions["tally"];
@@ -78,8 +81,8 @@ export class WriteCopies {
     this.#count(this.#open + 1);
   }
 
-  /** Reports that a copy stays in flight on a member that the client has left. */
-  onLeft(): void {
+  onLeft(attempt: OpenAttempt): void {
+    this.left = attempt;
     this.write.isInFlight = false;
   }
 
@@ -109,6 +112,7 @@ export class WriteCopies {
     const turn = this.#turn;
     // A second try must know the fate of the writes that were sent behind this one.
     if (turn?.hasLaterWrite && this.isNumbered) this.write.sequence.drain();
+    if (turn?.isNumbered && this.isOpen) this.#order.markEffect(turn);
     if (turn) turn.isNumbered = false;
     this.write.leave();
   }
@@ -117,6 +121,7 @@ export class WriteCopies {
   restart(): void {
     this.leave();
     this.write = new SequencedWrite(this.write.sequence, this);
+    this.left = undefined;
     this.#strays += this.#open;
     this.#count(0);
     if (this.#turn) this.#order.markUnsent(this.#turn);

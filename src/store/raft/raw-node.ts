@@ -105,6 +105,7 @@ export class RawNode {
   /** Returns all entries after `index`, which must not be below the applied index. */
   entriesAfter(index: number): readonly Entry[] {
     const { log } = this.#core;
+    if (index >= log.lastIndex()) return [];
     const entries = log.slice(index + 1, log.lastIndex() + 1, Number.POSITIVE_INFINITY);
     assert(entries !== undefined, "an unapplied entry has been compacted");
     return entries;
