@@ -9,6 +9,7 @@ export const nodeFs = () => load<typeof import("node:fs")>("node:fs");
 export const nodeOs = () => load<typeof import("node:os")>("node:os");
 export const nodeChildProcess = () =>
   load<typeof import("node:child_process")>("node:child_process");
+export const nodeCrypto = () => load<typeof import("node:crypto")>("node:crypto");
 export const nodeCluster = () => load<typeof import("node:cluster").default>("node:cluster");
 export const nodeTty = () => load<typeof import("node:tty")>("node:tty");
 export const nodeWorkerThreads = () =>

@@ -11,7 +11,7 @@
 // 2. A write may have passed an earlier one of its key, because that one has a number. It is therefore sent
 //    only with a number of the same sequence, and only if the sequence was not interrupted meanwhile.
 
-import { getRandomValues } from "node:crypto";
+import { nodeCrypto } from "../../io/node-modules.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { RequestStamper } from "../../rpc/grpc/client-types.ts";
 import type { EtcdError } from "../../wire/errors.ts";
@@ -132,7 +132,7 @@ export class WriteSequence {
 
   /** The id does not come from the client's `random`, because another client could share its seed. */
   #restart(announcement: Uint8Array): void {
-    const [low = 0, high = 0] = getRandomValues(new Uint32Array(2));
+    const [low = 0, high = 0] = nodeCrypto().randomFillSync(new Uint32Array(2));
     writePrefixTag(this.head, requestPrefixBytes);
     this.head.writeDoubleLE((high >>> 11) * 2 ** 32 + low, PrefixAt.id);
     this.head.set(announcement, PrefixAt.since);
