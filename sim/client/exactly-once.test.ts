@@ -357,6 +357,32 @@ scenario("a write is not tried again while a later one is left in doubt", {}, as
   expect((await world.run(client.get("k")))?.text).toBe("new");
 });
 
+scenario("writes keep their order while roles change", {}, async (world) => {
+  const [leader, follower] = world.machines;
+  await world.run(enableUsers(await world.connect("setup", [leader])));
+  const root = await world.connect("root", [leader], { auth: { name: "root", password: "root" } });
+  const client = await world.connect("c", [follower], { auth: users[0]! });
+  const writes = [];
+  for (let at = 0; at < 200; at++) {
+    if (at % 100 === 20) void root.auth.roleAdd(`role ${at}`);
+    writes.push(client.put(`k${at % 2}`, "1").then(({ revision }) => revision, String));
+    await world.cluster.pass(at % 100 === 99 ? 1000 : 0.5);
+  }
+  expect(await world.run(Promise.all(writes))).toEqual(times(200, (at) => at + 2));
+});
+
+scenario("a lost refusal of a rate limit holds up no other write", {}, async (world) => {
+  const rates = [{ prefix: "limited", "writes-per-second": 0.01, "write-burst": 1 }];
+  world.network.limits = parseLimits({ rates }, "limits");
+  const client = await world.connect("c", world.machines.slice(0, 1));
+  await world.run(client.put("limited", "1"));
+  const startMs = world.cluster.queue.nowMs;
+  const put = () => client.put("limited", "2").catch(String);
+  expect(await world.interrupt("c", replies, put)).toMatch(/may have taken effect.*limit reached/);
+  await world.run(client.put("k", "1"));
+  expect(world.cluster.queue.nowMs - startMs).toBeLessThan(1000);
+});
+
 scenario("a client over its rate limit sends each write once", {}, async (world) => {
   const rates = [{ prefix: "limited/", "writes-per-second": 0.01, "write-burst": 1 }];
   world.network.limits = parseLimits({ rates }, "limits");

@@ -29,18 +29,11 @@ export const outOfService: EtcdError = etcdError(
 /** Begins the error in the status of such a member. The Status RPC carries errors only as strings. */
 export const outOfServicePrefix = "the member is out of service because ";
 
-const limitPrefix = "portal: limit reached: ";
-
 /**
  * Returns the error for one of Portal's own limits. `setting` names the flag that raises the limit.
  */
 export function limitReached(what: string, setting: string): EtcdError {
-  return etcdError(Status.RESOURCE_EXHAUSTED, `${limitPrefix}${what} (see ${setting})`);
-}
-
-/** Reports whether a member has refused a call for its load, or for one of Portal's own limits. */
-export function isLimitReached({ message }: Pick<EtcdError, "message">): boolean {
-  return message.startsWith(limitPrefix) || message === EtcdErrors.tooManyRequests.message;
+  return etcdError(Status.RESOURCE_EXHAUSTED, `portal: limit reached: ${what} (see ${setting})`);
 }
 
 export const EtcdErrors = Object.freeze({

@@ -22,10 +22,12 @@ export const PrefixAt = {
   /** Only an entry has these two hashes, a float64 and a uint32. */
   user: 40,
   host: 48,
+  /** The low 32 bits of the auth revision at which the user was verified. Only an entry has it. */
+  authRevision: 52,
 } as const;
 
 export const requestPrefixBytes = 40;
-export const entryPrefixBytes = 52;
+export const entryPrefixBytes = 56;
 /** A position is a log index and a store revision, each a float64. */
 export const positionBytes = 16;
 
@@ -61,7 +63,7 @@ export function copyRefusalOf(message: string): CopyRefusal | undefined {
 /** The part of a member's call that belongs to a numbered write. */
 export interface Numbering {
   /** Fills the first `entryPrefixBytes` of the write's entry. */
-  writePrefix(entry: Buffer): void;
+  writePrefix(entry: Buffer, authRevision: number): void;
   /** Sets the value of `receiptTrailer`, before the call fails. */
   setReceipt(receipt: string): void;
   /** Called before the call gets the answer of another copy, which this member may have received. */
@@ -98,6 +100,7 @@ export class EntryPrefix {
   verdict: Verdict = Verdict.none;
   user = 0;
   host = 0;
+  authRevision = 0;
   readonly #bytes = new Uint8Array(entryPrefixBytes);
   readonly #view = new DataView(this.#bytes.buffer);
 
@@ -116,6 +119,7 @@ export class EntryPrefix {
     this.verdict = bytes[PrefixAt.flag] as Verdict;
     this.user = view.getFloat64(PrefixAt.user, true);
     this.host = view.getUint32(PrefixAt.host, true);
+    this.authRevision = view.getUint32(PrefixAt.authRevision, true);
     return true;
   }
 }

@@ -14,6 +14,7 @@ import type { CallHost, Limits } from "./call-host.ts";
 import { CallOrder } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
+import { Sleepers } from "./sleepers.ts";
 import type { Access, Stall, Turn } from "./turn.ts";
 import { UnaryCall } from "./unary-call.ts";
 import { WriteCopies } from "./write-copies.ts";
@@ -91,6 +92,7 @@ export class Caller implements CallHost {
   closeIfOrphaned: (() => void) | undefined;
   outage: StatusError | undefined;
   readonly tokens: TokenSource | undefined;
+  readonly sleepers: Sleepers;
   readonly #options: CallerOptions;
   readonly #sequences = new Map<string | undefined, WriteSequence>();
   #maxSequences = maxIdleSequences;
@@ -102,6 +104,7 @@ export class Caller implements CallHost {
     this.clock = dependencies.clock;
     this.random = dependencies.random;
     this.tokens = dependencies.tokens;
+    this.sleepers = new Sleepers(dependencies.clock);
   }
 
   get closed(): boolean {
@@ -116,12 +119,14 @@ export class Caller implements CallHost {
     return this.#options.retry.attempts > 1;
   }
 
+  /** Aborts when the client is closed. */
   get closeSignal(): AbortSignal {
     return this.#closing.signal;
   }
 
   close(): void {
     this.#closing.abort();
+    this.sleepers.close();
   }
 
   /** Sends a request that is always safe to repeat. See `unary`. */

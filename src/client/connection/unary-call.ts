@@ -3,9 +3,7 @@
 // Invariant: a write is sent again only if it was certainly not executed, if its number rules out a
 // second effect (write-copies.ts), or if the caller has marked it as repeatable.
 
-import { anySignal } from "../../base/async/abort.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { delay } from "../../io/time/delay.ts";
 import { patienceFor } from "../../io/time/failover-timing.ts";
 import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
 import type { Retries } from "../../rpc/retry/retries.ts";
@@ -57,7 +55,7 @@ export class UnaryCall<Response> {
     try {
       for (;;) {
         if (host.closed) throw this.#closedError(this.#lastFailure);
-        if (copies?.write.isStranded) this.#leaveSequence(copies);
+        if (copies?.mustLeave) this.#leaveSequence(copies);
         const token = options.token ?? host.tokens?.current;
         let isSent = false;
         try {
@@ -152,11 +150,11 @@ export class UnaryCall<Response> {
     }, this.#signal);
   }
 
-  /** Handles a write that cannot be sent with its number again. Throws if its outcome stays unknown. */
+  /** Handles a write that must not be sent with its number again. Throws if its outcome stays unknown. */
   #leaveSequence(copies: WriteCopies): void {
     if (!copies.isOpen || this.#call.isRepeatable) copies.restart();
     else if (copies.left) copies.leave();
-    else throw toPortalError(this.#doubt());
+    else throw this.#unknownOutcome();
   }
 
   /** Returns the answer of the copy that is the last hope of a stranded write. */
@@ -214,7 +212,7 @@ export class UnaryCall<Response> {
     const { copies } = this.#call;
     if (!copies?.isOpen || error === copies.doubt) throw toPortalError(error);
     if (error.code === Status.CANCELLED) throw cancelledInDoubt(error);
-    copies.write.abandon();
+    copies.abandon(`its retry has failed: ${error.message}`);
     return undefined;
   }
 
@@ -223,35 +221,35 @@ export class UnaryCall<Response> {
    * is shortened, so that a server that starts late is still reached.
    */
   async #pause(retries: Retries): Promise<void> {
-    const { clock, transport } = this.#host;
+    const { clock, transport, sleepers } = this.#host;
     const leftMs = this.#deadlineMs - clock.now();
     const isLast = !retries.hasMore || leftMs <= 2 * lastAttemptMs;
     if (retries.hasMore) {
-      await this.#sleep(isLast ? leftMs : Math.min(retries.nextDelayMs(), leftMs - lastAttemptMs));
+      const delayMs = isLast ? leftMs : Math.min(retries.nextDelayMs(), leftMs - lastAttemptMs);
+      await sleepers.sleep(delayMs, this.#signal);
       retries.count();
       // A member that asks its clients to leave answers faster than another one can be connected. The
       // last attempt therefore waits for the move, but keeps half of the remaining time for itself.
       const departure = transport.failover?.departure;
       if (departure && !retries.hasMore)
-        await this.#sleep((this.#deadlineMs - clock.now()) / 2, departure);
+        await sleepers.sleep((this.#deadlineMs - clock.now()) / 2, this.#signal, departure);
     }
     if (this.#signal?.aborted) throw cancelled(this.#signal);
     if (!isLast) return;
     const { copies } = this.#call;
     // The copy on the member that was left may still answer.
     if (copies?.left && !this.#call.isRepeatable) copies.write.abandon();
-    else throw toPortalError(copies?.isOpen ? this.#doubt() : this.#lastFailure);
+    else throw copies?.isOpen ? this.#unknownOutcome() : toPortalError(this.#lastFailure);
   }
 
-  /** Resolves early if a signal aborts or the client is closed. */
-  async #sleep(delayMs: number, other?: AbortSignal): Promise<void> {
-    const wait = anySignal([this.#signal, other, this.#host.closeSignal]);
-    await delay(this.#host.clock, delayMs, wait.signal);
-    wait.dispose();
-  }
-
-  #doubt(): StatusError {
-    return this.#call.copies?.doubt ?? new StatusError(Status.UNAVAILABLE, OpenAttempt.text);
+  /** Returns the failure that has left the write in doubt, and adds why that cannot be resolved. */
+  #unknownOutcome(): PortalError {
+    const { doubt, obstacle } = this.#call.copies as WriteCopies;
+    const cause = doubt ?? new StatusError(Status.UNAVAILABLE, OpenAttempt.text);
+    const error = toPortalError(cause) as PortalError;
+    if (obstacle === undefined) return error;
+    const text = `${error.message}. The write may have taken effect, and ${obstacle}`;
+    return new PortalError(error.code, text, { cause, reason: error.reason });
   }
 
   #closedError(cause: StatusError | undefined): ClosedError {

@@ -5,7 +5,6 @@
 
 import { Status, type StatusError } from "../../base/status.ts";
 import { RpcError } from "../../rpc/grpc/rpc-error.ts";
-import { isLimitReached } from "../../wire/errors.ts";
 import {
   type CopyRefusal,
   copyRefusalOf,
@@ -29,10 +28,18 @@ import { SequencedWrite, type WriteSequence } from "./write-sequence.ts";
  */
 export type CopyFailure = "again" | "transient" | "overtaken" | "ordinary";
 
+const obstacles = {
+  lost: "the member no longer has its reply",
+  forgotten: "the member no longer knows this client's writes",
+  older: "the member or its leader cannot recognize a repeated write",
+};
+
 export class WriteCopies {
   write: SequencedWrite;
   /** The first failure of a copy that may have been applied, while that is in doubt. */
   doubt: StatusError | undefined = undefined;
+  /** Explains to the caller why the doubt cannot be resolved. */
+  obstacle: string | undefined = undefined;
   /** The latest copy of `write` that is still in flight on a member that the client has left. */
   left: OpenAttempt | undefined = undefined;
   readonly #order: CallOrder;
@@ -64,6 +71,12 @@ export class WriteCopies {
   /** True if a copy with the current number may be or have been applied. */
   get isOpen(): boolean {
     return this.#open > 0;
+  }
+
+  /** A refused write gives up its number in an interrupted sequence, so that earlier ones keep their place. */
+  get mustLeave(): boolean {
+    const { isStranded, isUnsettled, sequence } = this.write;
+    return isStranded || (isUnsettled && sequence.state !== "open" && !this.isOpen);
   }
 
   /** True if the next copy could take effect in addition to an earlier one. */
@@ -103,15 +116,19 @@ export class WriteCopies {
     if (refusal) this.#follow(refusal, receipt);
     if (!this.isNumbered && isRefused) this.restart();
     if (refusal) return "again";
-    const mayPass = error.code === Status.UNAVAILABLE || (this.isOpen && isLimitReached(error));
-    return this.isNumbered && mayPass ? "transient" : "ordinary";
+    return this.isNumbered && error.code === Status.UNAVAILABLE ? "transient" : "ordinary";
+  }
+
+  abandon(obstacle: string): void {
+    this.obstacle = obstacle;
+    this.write.abandon();
   }
 
   /** Takes the write out of its sequence, so that later writes no longer rely on its number. */
   leave(): void {
     const turn = this.#turn;
     // A second try must know the fate of the writes that were sent behind this one.
-    if (turn?.hasLaterWrite && this.isNumbered) this.write.sequence.drain();
+    if (this.write.isUnsettled) this.write.sequence.drain();
     if (turn?.isNumbered && this.isOpen) this.#order.markEffect(turn);
     if (turn) turn.isNumbered = false;
     this.write.leave();
@@ -137,6 +154,8 @@ export class WriteCopies {
 
   #follow(refusal: CopyRefusal, receipt: string | undefined): void {
     const { write } = this;
+    if (refusal !== "gap")
+      this.obstacle = obstacles[refusal === "lost" || refusal === "forgotten" ? refusal : "older"];
     if (refusal === "gap") write.markGap();
     else if (refusal === "lost") write.abandon();
     else if (refusal !== "unsent" && write.isUnsettled) {
@@ -149,7 +168,7 @@ export class WriteCopies {
 
   #count(open: number): void {
     this.#open = open;
-    if (open === 0) this.doubt = undefined;
+    if (open === 0) this.doubt = this.obstacle = undefined;
     if (this.#tally) this.#tally.copies = Math.min(1, open) + this.#strays;
   }
 }

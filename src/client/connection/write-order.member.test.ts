@@ -1,10 +1,11 @@
 // Tests the order of plain writes across keys, which only Portal keeps.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { patience } from "../../base/testing/patience.ts";
 import { Portal } from "../../portal.ts";
 import { Client, op, prefix } from "../index.ts";
 import { FaultyLink } from "../testing/faulty-link.ts";
@@ -189,6 +190,21 @@ test("a refused write is retried in its place, but not after a later write of it
   ]);
   expect(first).toMatchObject({ reason: { reason: "aborted", notExecuted: true } });
   expect((await client.get("r"))?.text).toBe("new");
+});
+
+test("a burst survives a broken connection in order, and its backoffs share no signal", async () => {
+  await using link = await FaultyLink.to(portal.endpoints[0]);
+  const client = connect(undefined, [link.address]);
+  await client.get("a");
+  using listen = vi.spyOn(EventTarget.prototype, "addEventListener");
+  link.freeze();
+  const writes = times(2_000, (at) => client.put(`burst/${at % 10}`, "1"));
+  await vi.waitUntil(() => link.sent.includes("burst/9"), patience);
+  link.thaw();
+  link.cut();
+  await expectInOrder(writes);
+  expect((await client.get("burst/9"))?.version).toBe(200);
+  expect(listen.mock.calls.length).toBeLessThan(100);
 });
 
 test("a client accepts as many calls before it has connected as afterwards", async () => {

@@ -36,7 +36,7 @@ export interface NumberedCallsDependencies {
 /** A user on one connection. */
 interface Sender {
   readonly user: string;
-  /** The hashes with which the prefix of an entry ends. */
+  /** The hashes of the user and the host, as an entry's prefix has them. */
   readonly hashes: Buffer;
   /** The last write that was refused for good, and the number that its successor follows instead. */
   refused: { readonly id: number; readonly number: number; readonly after: number } | undefined;
@@ -76,7 +76,7 @@ export class NumberedCalls implements ServerInterceptor {
     const known = this.#senders.get(peer);
     if (known?.user === user) return known;
     const hashOf = (text: string) => createHash("sha256").update(text).digest();
-    const hashes = Buffer.alloc(entryPrefixBytes - PrefixAt.user);
+    const hashes = Buffer.alloc(PrefixAt.authRevision - PrefixAt.user);
     hashes.writeDoubleLE(hashOf(user).readUIntLE(0, 6));
     hashOf(hostOf(peer.address)).copy(hashes, PrefixAt.host - PrefixAt.user);
     const sender = { user, hashes, refused: undefined };
@@ -110,12 +110,12 @@ class NumberedCall implements Numbering {
 
   get prefix(): EntryPrefix {
     const [entry, prefix] = [Buffer.allocUnsafe(entryPrefixBytes), new EntryPrefix()];
-    this.writePrefix(entry);
+    this.writePrefix(entry, 0);
     prefix.read(entry);
     return prefix;
   }
 
-  writePrefix(entry: Buffer): void {
+  writePrefix(entry: Buffer, authRevision: number): void {
     const message = this.#message;
     const start = this.#start;
     writePrefixTag(entry, entryPrefixBytes);
@@ -123,6 +123,7 @@ class NumberedCall implements Numbering {
     entry.writeUInt32LE(this.#after, PrefixAt.after);
     entry[PrefixAt.flag] = Verdict.none;
     entry.set(this.sender.hashes, PrefixAt.user);
+    entry.writeUInt32LE(authRevision >>> 0, PrefixAt.authRevision);
   }
 
   setReceipt(receipt: string): void {

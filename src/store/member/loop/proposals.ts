@@ -161,7 +161,7 @@ export class Proposals {
     const extra = numbering ? entryPrefixBytes : 0;
     const memory = this.#memory;
     const data = encodeCommand(field, prefix, counter, message, start, end, memory, header, extra);
-    numbering?.writePrefix(data);
+    numbering?.writePrefix(data, principal?.revision ?? 0);
     if (data.length - extra > this.#limits.maxRequestBytes) {
       proposer?.fail(EtcdErrors.requestTooLarge.code, EtcdErrors.requestTooLarge.message);
     } else this.#add(EntryType.normal, data, counter, proposer);

@@ -67,6 +67,8 @@ export class SequenceScreen {
     const last = known?.last ?? 0;
     if (prefix.number <= last) return Verdict.duplicate;
     if (prefix.after > last) return Verdict.gap;
+    // The predecessor may be rejected for its older auth revision, and must then be tried again first.
+    if (prefix.after > 0 && prefix.authRevision !== known?.authRevision) return Verdict.gap;
     this.#note(prefix, index);
     if (this.#appended.size > this.#sweptSize) this.#sweep();
     return Verdict.none;
@@ -81,8 +83,8 @@ export class SequenceScreen {
       if (prefix.read(data) && prefix.verdict === Verdict.none) this.#note(prefix, index);
   }
 
-  #note({ id, user, sinceIndex, number }: EntryPrefix, index: number): void {
-    this.#appended.set(id, { user, sinceIndex, last: number, lastIndex: index });
+  #note({ id, user, sinceIndex, number, authRevision }: EntryPrefix, index: number): void {
+    this.#appended.set(id, { user, sinceIndex, last: number, authRevision, lastIndex: index });
   }
 
   #sweep(): void {

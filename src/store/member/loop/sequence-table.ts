@@ -27,6 +27,8 @@ export interface SequenceState {
   readonly user: number;
   readonly sinceIndex: number;
   last: number;
+  /** The auth revision of the entry with the number `last`. */
+  authRevision: number;
   /** The index of the entry with the number `last`, or a later one. */
   lastIndex: number;
 }
@@ -135,19 +137,29 @@ export class SequenceTable {
     const known = this.#sequences.get(prefix.id);
     const sequence = known && isSameSequence(known, prefix) ? known : this.#add(prefix, known);
     sequence.last = prefix.number;
+    sequence.authRevision = prefix.authRevision;
     sequence.lastIndex = this.appliedIndex;
     return sequence;
   }
 
   #add(prefix: EntryPrefix, replaced: Sequence | undefined): Sequence {
     if (replaced) this.#evict(replaced);
-    const { id, user, sinceIndex, number, host } = prefix;
+    const { id, user, sinceIndex, number, host, authRevision } = prefix;
     const name = `${user}/${host}`;
     const owner = this.#owners.get(name) ?? { name, sequences: new Set<Sequence>(), bytes: 0 };
     const replies = new KeptReplies((bytes) => this.#charge(sequence, bytes));
     if (!this.covers(prefix)) replies.dropThrough(number - 1);
     const lastIndex = this.appliedIndex;
-    const sequence = { id, user, sinceIndex, last: number, lastIndex, owner, replies };
+    const sequence = {
+      id,
+      user,
+      sinceIndex,
+      last: number,
+      authRevision,
+      lastIndex,
+      owner,
+      replies,
+    };
     this.#owners.set(name, owner);
     this.#sequences.set(id, sequence);
     owner.sequences.add(sequence);
