@@ -73,6 +73,8 @@ export class LocalChannel implements LocalCallOwner {
     const { metadata, signal, stamper, timeoutMs = Number.POSITIVE_INFINITY } = options;
     const headers = this.#headersOf(path, metadata);
     const request = { headers, isUnary: kind === "unary", signal, stamper, timeoutMs };
+    // A write that gets its number now lets the later ones of its key join the same batch.
+    stamper?.admit(this.connection.announcement);
     const call = new LocalClientCall(request, this, listener);
     if (this.#isClosed) call.abort(channelClosing);
     else if (this.#due.length + this.#waiting.size >= this.#options.maxCalls)
