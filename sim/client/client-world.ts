@@ -52,7 +52,7 @@ const forgetfulOptions = {
   flushDelayMs: 300,
   snapshotCount: 10,
   snapshotCatchupEntries: 5,
-  maxSequenceTableBytes: 12_000,
+  maxSequenceTableBytes: 8000,
 };
 const families = [
   kvMoves,

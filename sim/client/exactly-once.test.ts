@@ -84,7 +84,7 @@ describe("after a lost reply", () => {
     const txn = client.txn().do(op.put("k", "1"), op.getAll(prefix("big/")));
     expect(await world.interrupt("c", replies, () => txn.commit())).toBe("unavailable");
     await expectVersion(world, 1);
-    for (const { replica } of world.machines) expect(replica?.sequences.bytes).toBeLessThan(4096);
+    for (const { replica } of world.machines) expect(replica?.sequences.bytes).toBeLessThan(8192);
   });
 
   scenario(

@@ -88,16 +88,21 @@
 
 - releases: [0.5.0]
   reason: wrong result
-  why: The tests expect a write to fail, to stay behind or to count twice after a fault. It now takes effect once and succeeds.
+  why: The tests expect a write to fail or to count twice after a fault. It now takes effect once and succeeds.
   tests:
     src/adapters/expiring-keys.member.test.ts:
       - a write, a delete and a clear are not sent again if their reply is lost
       - after a lost reply, the rate limiter errs toward the limit and does not fail
       - an increment is not repeated if it creates the key
       - an update whose reply is lost succeeds, but never overwrites a later write
-    src/client/connection/failover.member.test.ts: ["leave a silent member, and a write is not repeated"]
     src/client/connection/write-order.member.test.ts: [a refused write is retried in its place]
     src/client/kv/update-batch.member.test.ts: [a lost reply is unknown to the writers]
+
+- releases: [0.3.0, 0.4.0, 0.5.0]
+  reason: wrong result
+  why: The test expects a write to stay on a silent member. It now moves with the client, and takes effect once.
+  tests:
+    src/client/connection/failover.member.test.ts: ["leave a silent member, and a write is not repeated"]
 
 - releases: [0.3.0, 0.4.0, 0.5.0]
   reason: wrong result
@@ -105,6 +110,15 @@
   hangs: true
   tests:
     src/client/connection/failover.member.test.ts: [late copies of repeated writes do not undo later writes]
+
+- releases: [0.4.0]
+  reason: wrong result
+  why: The tests expect a write to fail or to count twice after a lost reply. It now takes effect once and succeeds.
+  tests:
+    src/adapters/expiring-keys.member.test.ts:
+      - after a lost reply, the rate limiter errs toward the limit
+      - an increment gives up if every reply is lost
+    src/client/kv/update-queue.member.test.ts: [a lost reply is unknown to the writers]
 
 # The adapters
 

@@ -10,11 +10,12 @@ import type { EtcdError } from "../../../wire/errors.ts";
 import { CopyRefusals, loggedReceipt } from "../../../wire/write-numbers.ts";
 import type { Proposer } from "./proposals.ts";
 
-/** The limit for one sequence, and so for one reply. It exceeds the default size of a value. */
+/** The limit for one reply. It exceeds the default size of a value. */
 export const maxKeptBytes = 2 * 1024 * 1024;
 const bytesPerReply = 96;
 
 export class KeptReplies {
+  readonly #maxBytes: number;
   readonly #onResize: (bytes: number) => void;
   /** The items from `#first` on are kept, in the order of their numbers. */
   #items: (KeptReply | undefined)[] = [];
@@ -23,7 +24,8 @@ export class KeptReplies {
   #bytes = 0;
 
   /** `onResize` receives each change of the size in bytes, and may call `close`. */
-  constructor(onResize: (bytes: number) => void) {
+  constructor(maxBytes: number, onResize: (bytes: number) => void) {
+    this.#maxBytes = maxBytes;
     this.#onResize = onResize;
   }
 
@@ -37,7 +39,7 @@ export class KeptReplies {
     reply.bytes += bytes;
     this.#bytes += bytes;
     let freed = 0;
-    while (this.#bytes > maxKeptBytes) freed += this.#dropFirst();
+    while (this.#bytes > this.#maxBytes) freed += this.#dropFirst();
     this.#onResize(bytes - freed);
   }
 
@@ -112,7 +114,7 @@ export class KeptReply implements Proposer {
 
   /** An empty reply is one that the state machine has not built. */
   reply(source: Uint8Array, start: number, end: number): void {
-    const isKept = start < end && end - start < maxKeptBytes - bytesPerReply;
+    const isKept = start < end && end - start < maxKeptBytes;
     if (isKept) this.#owner.charge(this, end - start);
     const result = isKept ? asBuffer(source).latin1Slice(start, end) : CopyRefusals.lost;
     this.#finish(result)?.reply(source, start, end);

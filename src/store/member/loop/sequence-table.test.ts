@@ -24,7 +24,10 @@ function entryOf({ id = 1, number = 1, settled = 0, host = 0, index = 0, revisio
 }
 
 function open(index = 0, currentRevision = 1) {
-  const table = new SequenceTable({}, { store: { currentRevision }, appliedIndex: () => index });
+  const table = new SequenceTable(
+    {},
+    { store: { currentRevision, heapBytes: 2 ** 32 }, appliedIndex: () => index },
+  );
   table.reset();
   const apply = (entry: Buffer, replyBytes = 30) => {
     index++;
@@ -46,25 +49,31 @@ test("a sequence keeps only the replies that its client may still need", () => {
     apply(entryOf({ number, settled: Math.max(0, number - 3) }));
   const kept = [9997, 9998, 10_000].map((number) => hasReply(entryOf({ number })));
   expect(kept).toEqual([false, true, true]);
-  expect(table.bytes).toBeLessThan(2000);
+  expect(table.bytes).toBeLessThan(3000);
 });
 
 test.each([
   ["large replies", (at: number) => entryOf({ id: 2, number: at }), mebibyte, 200],
-  ["small replies", (at: number) => entryOf({ id: 2, number: at }), 30, 100_000],
+  ["small replies", (at: number) => entryOf({ id: 2, number: at }), 30, 200_000],
   ["sequences on its host", (at: number) => entryOf({ id: 1 + at, host: 1 }), 30, 50_000],
 ])("a client with many %s evicts no other", (_, entryAt, replyBytes, count) => {
   const { table, apply, hasReply } = open();
   apply(entryOf({}));
   for (let at = 1; at <= count; at++) apply(entryAt(at), replyBytes);
   expect([hasReply(entryOf({})), hasReply(entryAt(count))]).toEqual([true, true]);
-  expect(table.bytes).toBeLessThan(8.1 * mebibyte);
+  expect(table.bytes).toBeLessThan(32.1 * mebibyte);
+});
+
+test("a sequence keeps the replies of a connection's largest burst", () => {
+  const { apply, hasReply } = open();
+  for (let number = 1; number <= 100_000; number++) apply(entryOf({ number }));
+  expect(hasReply(entryOf({}))).toBe(true);
 });
 
 test("the table is bounded for any number of hosts", () => {
   const { table, apply, hasReply } = open();
   for (let id = 1; id <= 3000; id++) apply(entryOf({ id, host: id }), 100_000);
-  expect(table.bytes).toBeLessThanOrEqual(32 * mebibyte);
+  expect(table.bytes).toBeLessThanOrEqual(64 * mebibyte);
   expect([1, 3000].map((id) => hasReply(entryOf({ id })))).toEqual([false, true]);
 });
 

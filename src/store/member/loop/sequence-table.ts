@@ -9,16 +9,16 @@
 
 import { CopyRefusals, EntryPrefix, encodePosition, Verdict } from "../../../wire/write-numbers.ts";
 import type { Entry } from "../../raft/types.ts";
-import { KeptReplies, KeptReply, maxKeptBytes } from "./kept-replies.ts";
+import { KeptReplies, KeptReply } from "./kept-replies.ts";
 import type { Proposer } from "./proposals.ts";
 
 export interface SequenceTableOptions {
-  /** The limit of the table's memory. A user on one host gets a quarter of it. */
+  /** The limit of the table's memory. The default depends on the heap. */
   readonly maxSequenceTableBytes?: number | undefined;
 }
 
 export interface SequenceTableDependencies {
-  readonly store: { readonly currentRevision: number };
+  readonly store: { readonly currentRevision: number; readonly heapBytes: number };
   appliedIndex(): number;
 }
 
@@ -46,9 +46,12 @@ interface Owner {
   bytes: number;
 }
 
-const defaultMaxBytes = 16 * maxKeptBytes;
-const ownerShare = 1 / 4;
-const bytesPerSequence = 1024;
+/** A sequence's share of this holds the small replies of as many calls as a connection may have in flight. */
+const defaultMaxBytes = 64 * 1024 * 1024;
+const heapShare = 1 / 16;
+const ownerShare = 1 / 2;
+const sequenceShare = 1 / 4;
+const bytesPerSequence = 2048;
 /** An eviction sorts the sequences, so it frees enough to be rare. */
 const shareAfterEviction = 3 / 4;
 
@@ -65,7 +68,9 @@ export class SequenceTable {
 
   /** The owner must call `reset` before the first entry. */
   constructor(options: SequenceTableOptions, dependencies: SequenceTableDependencies) {
-    this.#maxBytes = options.maxSequenceTableBytes ?? defaultMaxBytes;
+    this.#maxBytes =
+      options.maxSequenceTableBytes ??
+      Math.min(defaultMaxBytes, heapShare * dependencies.store.heapBytes);
     this.#dependencies = dependencies;
   }
 
@@ -147,7 +152,9 @@ export class SequenceTable {
     const { id, user, sinceIndex, number, host, authRevision } = prefix;
     const name = `${user}/${host}`;
     const owner = this.#owners.get(name) ?? { name, sequences: new Set<Sequence>(), bytes: 0 };
-    const replies = new KeptReplies((bytes) => this.#charge(sequence, bytes));
+    const replies = new KeptReplies(sequenceShare * this.#maxBytes, (bytes) =>
+      this.#charge(sequence, bytes),
+    );
     if (!this.covers(prefix)) replies.dropThrough(number - 1);
     const lastIndex = this.appliedIndex;
     const sequence = {
