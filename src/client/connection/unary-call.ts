@@ -157,7 +157,7 @@ export class UnaryCall<Response> {
     else throw this.#unknownOutcome();
   }
 
-  /** Returns the answer of the copy that is the last hope of a stranded write. */
+  /** Returns the answer of the earlier member, since a stranded write cannot be sent again. */
   #takeLeft(copies: WriteCopies): Promise<Response> {
     const { response } = copies.left as OpenAttempt;
     copies.left = undefined;

@@ -22,7 +22,7 @@ import { SequencedWrite, type WriteSequence } from "./write-sequence.ts";
  * The meaning of a failed copy for its call.
  *
  * - `again`: the protocol has refused it. The call continues at once, and no attempt is counted.
- * - `transient`: another copy is safe, whatever the status.
+ * - `transient`: the member was unavailable, and the write's number makes another copy safe.
  * - `overtaken`: no copy can be applied, because a later write has gone first.
  * - `ordinary`: the usual rules for the status apply.
  */

@@ -214,7 +214,7 @@ export class Proposals {
     if (this.#queue.length > 0) this.#failed.value += this.#failQueued(matches, error);
   }
 
-  /** Fails the queued writes that their clients have numbered, so that those send them without numbers. */
+  /** Fails the queued numbered writes. Their clients then send them again without numbers. */
   refuseNumbered(): void {
     const isNumbered = ({ proposer }: OwnProposal) => proposer?.numbering !== undefined;
     if (this.#queue.some(isNumbered)) this.#failQueued(isNumbered, CopyRefusals.unnumbered);

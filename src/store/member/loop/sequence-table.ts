@@ -46,7 +46,7 @@ interface Owner {
   bytes: number;
 }
 
-/** A sequence's share of this holds the small replies of as many calls as a connection may have in flight. */
+/** A quarter of this holds 100,000 small replies, which is a connection's limit of calls in flight. */
 const defaultMaxBytes = 64 * 1024 * 1024;
 const heapShare = 1 / 16;
 const ownerShare = 1 / 2;
