@@ -6,7 +6,8 @@ import { byLength } from "../../../../test/support/length.ts";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { Status } from "../../../base/status.ts";
 import { systemError } from "../../../io/testing/memory-disk.ts";
-import { AuthRoleAddRequest, AuthUserAddRequest } from "../../../wire/generated/rpc.ts";
+import { AuthRoleAddRequest, AuthUserAddRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
+import { entryPrefixBytes, PrefixAt, writePrefixTag } from "../../../wire/write-numbers.ts";
 import type { RangeOptions } from "../../mvcc/range/range.ts";
 import { RecordingSink } from "../../mvcc/testing/watch-fakes.ts";
 import type { TableName } from "../../storage/backend.ts";
@@ -205,6 +206,30 @@ test("fails only the write that needs the block, and records it for a salvage", 
   expect(world.repairStatus.damages).toMatchObject([{ kind: "database", isBlocked: true }]);
   expect(world.replica.status().errors).toEqual([dataLoss.message]);
   expect((await world.put("k52", "x")).header?.revision).toBe(66);
+});
+
+test("applies a numbered write whose kept reply alone needs the block", async () => {
+  const world = await populated();
+  const { appliedIndex, store } = world.replica;
+  const get = { request: { $case: "requestRange" as const, value: { key: bytes("k00") } } };
+  const txn = TxnRequest.encode(
+    TxnRequest.fromPartial({ success: [get, putOf("k50", "x")] }),
+  ).finish();
+  const writePrefix = (entry: Buffer) => {
+    writePrefixTag(entry.fill(0, 0, entryPrefixBytes), entryPrefixBytes);
+    entry.writeDoubleLE(appliedIndex, PrefixAt.since);
+    entry.writeDoubleLE(store.currentRevision, PrefixAt.since + 8);
+    entry.writeUInt32LE(1, PrefixAt.number);
+  };
+  await new Promise((reply, fail) => {
+    const numbering = { writePrefix, setReceipt: () => {}, onRepeated: () => {} };
+    world.replica.propose(CommandField.txn, { reply, fail, numbering }, txn, 0, txn.length);
+  });
+  // The replay has no proposer, like a follower.
+  await damage(world, "current");
+  await world.pass(100);
+  expect(world.replica.store.getMeta(MetaKey.skippedEntries)).toBeUndefined();
+  expect((await world.put("k50", "y", { prevKv: true })).prevKv?.value).toEqual(bytes("x"));
 });
 
 test("becomes read-only if it cannot flush past a skipped entry", async () => {

@@ -214,10 +214,13 @@ export class DamageContainment {
     return undefined;
   }
 
-  /** Rolls an entry back and returns true, if it has run into damage and other voters will apply it. */
-  undoForRetry(error: unknown): error is DatabaseDamagedError {
-    const isRetried =
-      error instanceof DatabaseDamagedError && this.isPossible && this.#hasOtherVoters();
+  /**
+   * Rolls an entry back and returns true, if it has run into damage and must be applied all the same.
+   * A single member can instead fail an entry that its proposer awaits.
+   */
+  undoForRetry(error: unknown, isAwaited: boolean): error is DatabaseDamagedError {
+    const mustApply = !isAwaited || this.#hasOtherVoters();
+    const isRetried = error instanceof DatabaseDamagedError && this.isPossible && mustApply;
     if (isRetried) this.#dependencies.store.openTxn?.rollBack();
     return isRetried;
   }

@@ -255,7 +255,8 @@ export class Applier {
     const { containment, proposals, stateMachine } = this.#dependencies;
     const { idPrefix, idCounter } = stateMachine;
     const keepsReply = stateMachine.keptReplyBytes > 0 && entry.index !== this.#unanswerableIndex;
-    if ((keepsReply || proposals.has(idPrefix, idCounter)) && containment.undoForRetry(error)) {
+    const isAwaited = proposals.has(idPrefix, idCounter);
+    if ((keepsReply || isAwaited) && containment.undoForRetry(error, isAwaited)) {
       // Perhaps only the reply needs the damaged block. The next slice applies the entry without one.
       this.#unanswerableIndex = entry.index;
       proposals.take(idPrefix, idCounter)?.fail(error.code, error.message);
