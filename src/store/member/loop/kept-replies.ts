@@ -108,6 +108,11 @@ export class KeptReply implements Proposer {
     this.#wasReceivedHere = proposer !== undefined;
   }
 
+  /** A client that has lost its connection asks again, so only one that cancels gives up the reply. */
+  get cancelled(): boolean {
+    return this.#proposer?.isWithdrawn === true && this.#copy === undefined;
+  }
+
   onReplyDelayed(): void {
     this.#proposer?.onReplyDelayed?.();
   }

@@ -70,6 +70,15 @@ test("a sequence keeps the replies of a connection's largest burst", () => {
   expect(hasReply(entryOf({}))).toBe(true);
 });
 
+test("a late reply is given up if its client cancels, but not if the connection is lost", () => {
+  const { table } = open();
+  const call = { reply: () => {}, fail: () => {}, cancelled: true, isWithdrawn: false };
+  const kept = table.onApplied(entryOf({}), call);
+  expect(kept?.cancelled).toBe(false);
+  call.isWithdrawn = true;
+  expect(kept?.cancelled).toBe(true);
+});
+
 test("the table is bounded for any number of hosts", () => {
   const { table, apply, hasReply } = open();
   for (let id = 1; id <= 3000; id++) apply(entryOf({ id, host: id }), 100_000);
