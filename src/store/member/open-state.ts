@@ -68,7 +68,7 @@ export interface OpenedState {
   /** The last entry that the store has applied. */
   readonly applied: { readonly index: number; readonly term: number };
   /** The starts of the last entries up to `applied`, as far as the WAL has them. */
-  readonly lastApplied?: readonly Entry[];
+  readonly lastApplied?: Entry[];
   /** The log entries after `applied`. */
   readonly entries: readonly Entry[];
   /** The initial members if this start founds a new cluster. Otherwise empty. */

@@ -18,7 +18,7 @@ export class LastApplied {
   }
 
   /** The data of each entry is cut to its first 64 bytes. */
-  get entries(): readonly WalEntry[] {
+  get entries(): WalEntry[] {
     const last = this.#entries.at(-1);
     const { index, term } = this.#applied;
     return last?.index === index && last.term === term ? this.#entries : [];

@@ -49,7 +49,7 @@ export interface WalRecovered {
   /** The contiguous entries after the start index, excluding those that later entries replaced. */
   readonly entries: readonly WalEntry[];
   /** See `LastApplied`. */
-  readonly lastApplied: readonly WalEntry[];
+  readonly lastApplied: WalEntry[];
   /** The index of the last entry, or of a snapshot record if that is higher. */
   readonly lastIndex: number;
 }

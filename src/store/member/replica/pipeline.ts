@@ -58,7 +58,7 @@ export function createPipeline(
     hasReadersBefore: (index) => poll.hasReadersBefore(index),
     guard: (slice) => loop.withCore(slice),
   });
-  applier.sequences.reset(dependencies.lastApplied);
+  applier.sequences.reset(dependencies.lastApplied?.splice(0));
   const screen = new SequenceScreen({ raw: dependencies.raw, sequences: applier.sequences });
   const poll = new AppliedPoll({ ...dependencies, ids, applier, reads });
   const handover = new Handover(options, { ...dependencies, service: handler.service });

@@ -82,7 +82,7 @@ export interface ReplicaDependencies {
   readonly storage: LogStorage;
   /** The hard state that was recovered from the WAL. */
   readonly hardState: HardState;
-  /** The starts of the last entries that the store had applied when it was opened. */
+  /** The starts of the last entries that the store had applied. The replica empties the array. */
   readonly lastApplied: WalRecovered["lastApplied"] | undefined;
   readonly transport: Transport;
   readonly calls: PeerCalls;
