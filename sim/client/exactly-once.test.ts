@@ -99,6 +99,28 @@ describe("after a lost reply", () => {
     },
   );
 
+  scenario(
+    "an unnumbered grant stays in flight on a member that is only slow",
+    {},
+    async (world) => {
+      const [leader, slow, other] = world.machines;
+      world.network.isCurrent = () => false;
+      const client = await world.connect("c", [slow, other]);
+      const observer = await world.connect("observer", [leader]);
+      const { cluster } = world;
+      world.linkOf("c").memberEnd.stalledUntilMs = cluster.queue.nowMs + 5000;
+      const grant = client.lease({ ttlMs: 60_000 });
+      await cluster.pass(100);
+      const { ids } = await world.run(observer.leases.list());
+      // The other member answers the client's probe, but the second copy never commits.
+      cluster.peers.filter = (one) =>
+        one.from === other.memberId && one.type !== MessageType.readIndex && one.entries?.length
+          ? undefined
+          : one;
+      expect([(await world.run(grant)).id]).toEqual(ids);
+    },
+  );
+
   scenario("the reply comes although the limit is used up by then", {}, async (world) => {
     const rates = [{ prefix: "", "writes-per-second": 0.01, "write-burst": 1 }];
     world.network.limits = parseLimits({ rates }, "limits");

@@ -1,6 +1,21 @@
 import { getEventListeners } from "node:events";
 import { expect, it } from "vitest";
-import { orAborted } from "./abort.ts";
+import { listenForAbort, orAborted, stopListening } from "./abort.ts";
+
+it("calls the remaining listeners of a burst in order, through one listener of Node's", () => {
+  const controller = new AbortController();
+  const { signal } = controller;
+  const called: number[] = [];
+  const listeners = [0, 1, 2, 3].map((at) => () => {
+    called.push(at);
+    stopListening(signal, listeners[2]!);
+  });
+  for (const listener of listeners) listenForAbort(signal, listener);
+  stopListening(signal, listeners[1]!);
+  expect(getEventListeners(signal, "abort")).toHaveLength(1);
+  controller.abort();
+  expect([called, getEventListeners(signal, "abort")]).toEqual([[0, 3], []]);
+});
 
 it("settles as the work does and removes its listener", async () => {
   const { signal } = new AbortController();
@@ -8,7 +23,7 @@ it("settles as the work does and removes its listener", async () => {
     orAborted(Promise.resolve(1), signal),
     orAborted(Promise.reject(new Error("no")), signal),
   ];
-  expect(getEventListeners(signal, "abort").length).toBe(2);
+  expect(getEventListeners(signal, "abort").length).toBe(1);
   const [one, other] = await Promise.allSettled(works);
   expect(one).toEqual({ status: "fulfilled", value: 1 });
   expect(other).toMatchObject({ status: "rejected", reason: { message: "no" } });

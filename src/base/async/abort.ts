@@ -1,15 +1,36 @@
-// Listens for, waits on and combines abort signals without triggering Node's leak warning. Node
-// warns at more than ten listeners, but one signal may legitimately cancel many calls.
+// Listens for, waits on and combines abort signals.
+//
+// One signal may cancel a whole burst of calls. Node takes quadratic time to add that many listeners,
+// and warns at more than ten. All of Portal's listeners on a signal therefore share one of Node's.
 
-import { setMaxListeners } from "node:events";
+interface SharedListener {
+  readonly listeners: Set<() => void>;
+  readonly onAbort: () => void;
+}
 
-/**
- * Calls `listener` once when `signal` aborts. The caller removes it with `removeEventListener` when
- * it is no longer needed.
- */
+const sharedListeners = new WeakMap<AbortSignal, SharedListener>();
+
+/** Calls `listener` once when `signal` aborts, unless the caller calls `stopListening` first. */
 export function listenForAbort(signal: AbortSignal, listener: () => void): void {
-  setMaxListeners(0, signal);
-  signal.addEventListener("abort", listener, { once: true });
+  const { listeners, onAbort } = sharedListeners.get(signal) ?? shareListener(signal);
+  if (listeners.size === 0) signal.addEventListener("abort", onAbort, { once: true });
+  listeners.add(listener);
+}
+
+export function stopListening(signal: AbortSignal | undefined, listener: () => void): void {
+  const shared = signal && sharedListeners.get(signal);
+  if (shared?.listeners.delete(listener) && shared.listeners.size === 0)
+    signal?.removeEventListener("abort", shared.onAbort);
+}
+
+function shareListener(signal: AbortSignal): SharedListener {
+  const listeners = new Set<() => void>();
+  const onAbort = () => {
+    for (const listener of [...listeners]) if (listeners.delete(listener)) listener();
+  };
+  const shared = { listeners, onAbort };
+  sharedListeners.set(signal, shared);
+  return shared;
 }
 
 /**
@@ -21,7 +42,7 @@ export function orAborted<Value>(work: Promise<Value>, signal: AbortSignal): Pro
     const abort = () => reject(signal.reason);
     if (signal.aborted) abort();
     else listenForAbort(signal, abort);
-    work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+    work.then(resolve, reject).finally(() => stopListening(signal, abort));
   });
 }
 
@@ -50,7 +71,7 @@ export function anySignal(signals: readonly (AbortSignal | undefined)[]): {
   return {
     signal: controller.signal,
     dispose: () => {
-      for (const signal of sources) signal.removeEventListener("abort", forwardAbort);
+      for (const signal of sources) stopListening(signal, forwardAbort);
     },
   };
 }

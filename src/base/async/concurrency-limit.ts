@@ -2,7 +2,7 @@
 // of their arrival.
 
 import { Status, StatusError } from "../status.ts";
-import { listenForAbort } from "./abort.ts";
+import { listenForAbort, stopListening } from "./abort.ts";
 
 export class ConcurrencyLimit {
   readonly #maxRunning: number;
@@ -42,7 +42,7 @@ export class ConcurrencyLimit {
       }
       const start = (): void => {
         this.#waiting.delete(start);
-        signal?.removeEventListener("abort", abort);
+        stopListening(signal, abort);
         resolve();
       };
       const abort = (): void => {

@@ -2,7 +2,7 @@
 // no waiter is lost, so callers check their condition in a loop before they wait. Use
 // AutoResetEvent when an early signal must be remembered.
 
-import { listenForAbort } from "./abort.ts";
+import { listenForAbort, stopListening } from "./abort.ts";
 import type { Cancellable, Timers } from "./repeat.ts";
 
 export interface WaitOptions {
@@ -46,7 +46,7 @@ export class Wakeup {
       let timer: Cancellable | undefined;
       const done = (): void => {
         timer?.cancel();
-        signal?.removeEventListener("abort", done);
+        stopListening(signal, done);
         waiters.delete(done);
         resolve();
       };

@@ -7,7 +7,6 @@ import type { Retries } from "../../rpc/retry/retries.ts";
 import type { CallOrder } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
-import type { Sleepers } from "./sleepers.ts";
 
 export type Limits = { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number };
 
@@ -17,7 +16,7 @@ export interface CallHost {
   readonly order: CallOrder;
   readonly tokens: TokenSource | undefined;
   readonly closed: boolean;
-  readonly sleepers: Sleepers;
+  readonly closeSignal: AbortSignal;
   readonly allowsRetries: boolean;
   /** The latest failure to reach the server, until a call succeeds. */
   outage: StatusError | undefined;

@@ -14,7 +14,6 @@ import type { CallHost, Limits } from "./call-host.ts";
 import { CallOrder } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
-import { Sleepers } from "./sleepers.ts";
 import type { Access, Stall, Turn } from "./turn.ts";
 import { UnaryCall } from "./unary-call.ts";
 import { WriteCopies } from "./write-copies.ts";
@@ -92,7 +91,6 @@ export class Caller implements CallHost {
   closeIfOrphaned: (() => void) | undefined;
   outage: StatusError | undefined;
   readonly tokens: TokenSource | undefined;
-  readonly sleepers: Sleepers;
   readonly #options: CallerOptions;
   readonly #sequences = new Map<string | undefined, WriteSequence>();
   #maxSequences = maxIdleSequences;
@@ -104,7 +102,6 @@ export class Caller implements CallHost {
     this.clock = dependencies.clock;
     this.random = dependencies.random;
     this.tokens = dependencies.tokens;
-    this.sleepers = new Sleepers(dependencies.clock);
   }
 
   get closed(): boolean {
@@ -126,7 +123,6 @@ export class Caller implements CallHost {
 
   close(): void {
     this.#closing.abort();
-    this.sleepers.close();
   }
 
   /** Sends a request that is always safe to repeat. See `unary`. */

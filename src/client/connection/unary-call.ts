@@ -4,6 +4,7 @@
 // second effect (write-copies.ts), or if the caller has marked it as repeatable.
 
 import { Status, StatusError } from "../../base/status.ts";
+import { delay } from "../../io/time/delay.ts";
 import { patienceFor } from "../../io/time/failover-timing.ts";
 import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
 import type { Retries } from "../../rpc/retry/retries.ts";
@@ -117,9 +118,10 @@ export class UnaryCall<Response> {
   }
 
   #onMemberLeft(): Fate {
-    const { isRead, isRepeatable, copies } = this.#call;
+    const { isRead, isRepeatable, copies, turn } = this.#call;
     if (isRead || (copies?.isNumbered && this.#host.allowsRetries)) return "race";
-    if (isRepeatable) return "cancel";
+    // A grant has no turn, so its late copy cannot overtake another write.
+    if (isRepeatable) return copies && turn === undefined ? "race" : "cancel";
     // The write stays where it is, and the later ones must not wait for its number.
     if (copies?.isNumbered) copies.write.sequence.end();
     copies?.leave();
@@ -221,18 +223,24 @@ export class UnaryCall<Response> {
    * is shortened, so that a server that starts late is still reached.
    */
   async #pause(retries: Retries): Promise<void> {
-    const { clock, transport, sleepers } = this.#host;
+    const { clock, transport, closeSignal } = this.#host;
     const leftMs = this.#deadlineMs - clock.now();
     const isLast = !retries.hasMore || leftMs <= 2 * lastAttemptMs;
     if (retries.hasMore) {
       const delayMs = isLast ? leftMs : Math.min(retries.nextDelayMs(), leftMs - lastAttemptMs);
-      await sleepers.sleep(delayMs, this.#signal);
+      await delay(clock, delayMs, closeSignal, this.#signal);
       retries.count();
       // A member that asks its clients to leave answers faster than another one can be connected. The
       // last attempt therefore waits for the move, but keeps half of the remaining time for itself.
       const departure = transport.failover?.departure;
       if (departure && !retries.hasMore)
-        await sleepers.sleep((this.#deadlineMs - clock.now()) / 2, this.#signal, departure);
+        await delay(
+          clock,
+          (this.#deadlineMs - clock.now()) / 2,
+          closeSignal,
+          this.#signal,
+          departure,
+        );
     }
     if (this.#signal?.aborted) throw cancelled(this.#signal);
     if (!isLast) return;
@@ -261,7 +269,7 @@ export class UnaryCall<Response> {
 
 function overtaken(cause?: StatusError, notExecuted = cause?.notExecuted ?? true): PortalError {
   const text =
-    "Cannot retry the write: a later write has gone first. Repeat it if it still applies";
+    "Cannot retry the write: a later write has gone first. Read the key before you write it again";
   return new PortalError(Status.ABORTED, text, { cause, notExecuted });
 }
 

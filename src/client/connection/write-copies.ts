@@ -95,6 +95,7 @@ export class WriteCopies {
   }
 
   onLeft(attempt: OpenAttempt): void {
+    if (!this.isNumbered) return this.restart();
     this.left = attempt;
     this.write.isInFlight = false;
   }

@@ -5,7 +5,7 @@
 // Node.js 24. A function that waits too long therefore loses its place, and the call takes a new one
 // when the function returns. The compare-and-swap still protects the update.
 
-import { listenForAbort } from "../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../base/async/abort.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import type { Caller } from "../connection/caller.ts";
 import type { Turn } from "../connection/turn.ts";
@@ -89,7 +89,7 @@ export class UpdateCall {
     if (signal) listenForAbort(signal, cancel);
     this.#stopWatching = () => {
       timer.cancel();
-      signal?.removeEventListener("abort", cancel);
+      stopListening(signal, cancel);
     };
     this.#enqueue();
   }

@@ -7,7 +7,7 @@
 // A deletion that fails may still take effect later. The next task therefore repeats it before it creates the key again.
 // A deletion is conditional on the key's create revision, so a late one cannot remove the new key.
 
-import { listenForAbort } from "../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../base/async/abort.ts";
 import { Status } from "../../base/status.ts";
 import { cancelled, LeaseLostError, PortalError } from "../errors.ts";
 import type { Contender } from "../key-queue/key-queue.ts";
@@ -72,7 +72,7 @@ export class ContenderGates {
       const onAbort = () => settle(cancelled(signal));
       const settle: Waiter = (error) => {
         waiters.delete(settle);
-        signal.removeEventListener("abort", onAbort);
+        stopListening(signal, onAbort);
         if (error) reject(error);
         else resolve();
       };

@@ -2,7 +2,7 @@
 // asynchronous, so it happens before the view sees a batch. The map then changes synchronously, one
 // whole transaction at a time.
 
-import { listenForAbort } from "../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../base/async/abort.ts";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -134,7 +134,7 @@ class WatchedMap<Value> extends Map<string, Value> implements LiveMap<Value> {
 
   #stop(reason: unknown): Promise<void> {
     this.#opening.reject(reason);
-    this.#closeSignal.removeEventListener("abort", this.#onClientClosed);
+    stopListening(this.#closeSignal, this.#onClientClosed);
     return this.#view.close();
   }
 

@@ -5,7 +5,7 @@
 // and it resumes from the same revision once the reader has caught up.
 
 import { AsyncResource } from "node:async_hooks";
-import { listenForAbort } from "../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../base/async/abort.ts";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -239,7 +239,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     if (this.#state === "ended") return;
     this.#state = "ended";
     this.#failure = failure;
-    this.#options.signal?.removeEventListener("abort", this.#onAbort);
+    stopListening(this.#options.signal, this.#onAbort);
     this.#multiplexer.remove(this.#subscription);
     this.#readiness.reject(failure ?? new ClosedError("Watcher"));
     this.#updated.wake();

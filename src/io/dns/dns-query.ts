@@ -4,7 +4,7 @@
 
 import type { SrvRecord } from "node:dns";
 import type { Resolver } from "node:dns/promises";
-import { anySignal, listenForAbort } from "../../base/async/abort.ts";
+import { anySignal, listenForAbort, stopListening } from "../../base/async/abort.ts";
 import { nodeDns } from "../node-modules.ts";
 import type { Clock, Timer } from "../time/clock.ts";
 import { waitAtMost } from "../time/delay.ts";
@@ -147,7 +147,7 @@ async function queryOnce<Item>(
     // c-ares cannot be set up in some sandboxes. The system resolver may still work there.
     return "EAI_AGAIN";
   } finally {
-    signal.removeEventListener("abort", cancel);
+    stopListening(signal, cancel);
     cancel();
   }
 }

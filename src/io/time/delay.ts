@@ -1,23 +1,27 @@
 // Abortable delays and timeouts on an injected clock.
 
-import { listenForAbort } from "../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../base/async/abort.ts";
 import type { Clock } from "./clock.ts";
 
 /**
- * Resolves after `delayMs`, or as soon as `signal` aborts. It never rejects, so the caller must
- * check the signal.
+ * Resolves after `delayMs`, or as soon as one of the signals aborts. It never rejects, so the caller
+ * must check the signals.
  */
-export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+export function delay(
+  clock: Clock,
+  delayMs: number,
+  ...signals: (AbortSignal | undefined)[]
+): Promise<void> {
   return new Promise((resolve) => {
-    if (signal?.aborted) return resolve();
+    if (signals.some((signal) => signal?.aborted)) return resolve();
     const done = () => {
       timer.cancel();
-      signal?.removeEventListener("abort", done);
+      for (const signal of signals) stopListening(signal, done);
       resolve();
     };
     // Wait at least 1 ms, as Node's timers do, so that a loop of delays also advances a test clock.
     const timer = clock.setTimer(Math.max(delayMs, 1), done);
-    if (signal) listenForAbort(signal, done);
+    for (const signal of signals) if (signal) listenForAbort(signal, done);
   });
 }
 

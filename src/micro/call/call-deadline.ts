@@ -1,6 +1,6 @@
 // Combines a call's timeout and cancellation signals into one deadline and one abort signal.
 
-import { listenForAbort, orAborted } from "../../base/async/abort.ts";
+import { listenForAbort, orAborted, stopListening } from "../../base/async/abort.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 
@@ -72,7 +72,7 @@ export class CallDeadline implements Disposable {
 
   [Symbol.dispose](): void {
     this.#timer?.cancel();
-    for (const parent of this.#parents) parent.removeEventListener("abort", this.#onParentAbort);
+    for (const parent of this.#parents) stopListening(parent, this.#onParentAbort);
   }
 }
 

@@ -2,7 +2,7 @@
 // watches. If the connection is lost or delivers an invalid reply, all its requests and watches
 // fail, and it cannot be used again.
 
-import { listenForAbort } from "../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../base/async/abort.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { FieldReader } from "../../base/encoding/varint.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
@@ -186,7 +186,7 @@ export class ClientConnection implements FrameLinkOwner {
       this.#takePending(requestId)?.reject(this.#failure ?? closedError());
     };
     listenForAbort(this.ending, abandon);
-    return reply.finally(() => this.ending.removeEventListener("abort", abandon));
+    return reply.finally(() => stopListening(this.ending, abandon));
   }
 
   #request(type: number, encoder: Encode, timeoutMs: number): Promise<Buffer> {

@@ -26,7 +26,7 @@
 
 import { join } from "node:path";
 import { AssertionError, unreachable } from "../../base/assert.ts";
-import { listenForAbort } from "../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../base/async/abort.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { delay } from "../../io/time/delay.ts";
@@ -410,7 +410,7 @@ export class RepairLoop {
       if (!isLogDamage(error) || log.logDamage) throw error;
       return { ...state, log: { ...log, logDamage: error } };
     } finally {
-      signal.removeEventListener("abort", abort);
+      stopListening(signal, abort);
     }
   }
 

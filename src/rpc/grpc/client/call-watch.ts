@@ -2,7 +2,7 @@
 // waiting for, because a bare "deadline exceeded" suggests a slow server even when the call never
 // reached one.
 
-import { listenForAbort } from "../../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../../base/async/abort.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { cancelled, deadlineExceeded, type Failure } from "../failure.ts";
 
@@ -40,7 +40,7 @@ export class CallWatch {
 
   stop(): void {
     if (this.#entry !== undefined) this.#deadlines.remove(this.#entry);
-    this.#signal?.removeEventListener("abort", this.#onAbort);
+    stopListening(this.#signal, this.#onAbort);
   }
 
   #end(failure: Failure): void {

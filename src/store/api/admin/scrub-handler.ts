@@ -1,7 +1,7 @@
 // Serves Maintenance.Scrub. Damage ends the replica and its connections in the same turn in which it
 // is found, so this is a raw handler, which can still reply at that moment.
 
-import { listenForAbort } from "../../../base/async/abort.ts";
+import { listenForAbort, stopListening } from "../../../base/async/abort.ts";
 import type { RawUnaryHandler } from "../../../rpc/grpc/server-types.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { ScrubResponse } from "../../../wire/generated/rpc.ts";
@@ -28,6 +28,6 @@ export function scrubHandler(replica: Pick<Replica, "scrub">, ended: AbortSignal
         (result) => ended.aborted || reply(result),
         (error: unknown) => ended.aborted || failWith(call, error),
       )
-      .finally(() => ended.removeEventListener("abort", onEnded));
+      .finally(() => stopListening(ended, onEnded));
   };
 }
