@@ -125,6 +125,9 @@ function sharingEmptyBytes(source) {
     .replace(/^function createBase(?:\w+Request|Compare|KeyValue)\(.*?^}/gms, (base) =>
       base.replaceAll("new Uint8Array(0)", "noBytes"),
     )
+    .replace(/^export const (?:\w+Request|Compare): MessageFns<.*?^};/gms, (codec) =>
+      codec.replaceAll("?? new Uint8Array(0)", "?? noBytes"),
+    )
     .replace(
       /protobufPackage = "mvccpb".*?= createBaseKeyValue\(\);.*?(?=return message;)/s,
       `$&${own("key")} ${own("value")} `,

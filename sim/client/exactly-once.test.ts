@@ -48,6 +48,72 @@ async function evictClient(world: ScriptedWorld) {
   await world.moveLeader(world.machines[1]);
 }
 
+describe("a new key with a TTL", () => {
+  scenario(
+    "is sent without waiting for its lease, and survives the loss of both replies",
+    {},
+    async (world) => {
+      const [leader, follower] = world.machines;
+      const client = await world.connect("c", [follower]);
+      const other = await world.connect("other", [leader]);
+      const put = () => client.put("k", "1", { ttlMs: 30_000 });
+      await world.interrupt("c", replies, put, async () =>
+        expect(await world.run(other.get("k"))).toBeDefined(),
+      );
+      await expectVersion(world, 1);
+      expect((await world.run(other.leases.list())).ids).toEqual([
+        (await world.run(other.get("k")))?.lease,
+      ]);
+      await world.cluster.pass(32_000);
+      await expectVersion(world, undefined);
+    },
+  );
+
+  scenario(
+    "is written in its place although the put that shares its lease is cancelled",
+    {},
+    async (world) => {
+      const client = await world.connect("c", world.machines);
+      const abort = new AbortController();
+      client
+        .put("other", "0", { ttlMs: 30_000, sharesLease: true, signal: abort.signal })
+        .catch(() => {});
+      const puts = [
+        client.put("k", "1", { ttlMs: 30_000, sharesLease: true }),
+        client.put("k", "2"),
+      ];
+      abort.abort();
+      await world.run(Promise.all(puts));
+      await expectVersion(world, 2);
+    },
+  );
+
+  scenario("fails with the reason for which its lease was refused", {}, async (world) => {
+    const client = await world.connect("c", world.machines);
+    // A client's first keys with a long TTL wait for a read.
+    for (let at = 0; at < 8; at++)
+      await world.run(client.put(`first/${at}`, "1", { ttlMs: 90_000 }));
+    const put = client.put("k", "1", { ttlMs: 1e15 });
+    await expect(world.run(put)).rejects.toMatchObject({ reason: "leaseTTLTooLarge" });
+    await expectVersion(world, undefined);
+  });
+
+  scenario("keeps its place before later writes under an older leader", {}, async (world) => {
+    const [leader, follower] = world.machines;
+    world.cluster.peers.takesForwards = (id) => id !== leader.memberId;
+    await world.moveLeader(follower);
+    await world.moveLeader(leader);
+    const client = await world.connect("c", [follower]);
+    const puts = times(20, (at) => [
+      client.put(`k${at}`, "1", { ttlMs: 30_000 }),
+      client.put(`k${at}`, "2"),
+    ]);
+    await world.run(Promise.all(puts.flat()));
+    const { kvs } = await world.run(client.getAll(prefix("k")));
+    expect(kvs.map(({ text, version }) => [text, version])).toEqual(times(20, () => ["2", 2]));
+  });
+});
+
 describe("after a lost reply", () => {
   scenario("every kind of write gets its real result on another member", {}, async (world) => {
     const [leader, first, second] = world.machines;

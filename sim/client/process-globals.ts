@@ -3,6 +3,7 @@
 
 import type { Random } from "../../src/base/random.ts";
 import { type Network, systemNetwork } from "../../src/io/net/network.ts";
+import { nodeCrypto } from "../../src/io/node-modules.ts";
 import { ProcessKeepAlive } from "../../src/io/runtime/process-keep-alive.ts";
 import { type Clock, systemClock } from "../../src/io/time/clock.ts";
 import { PasswordWorkers } from "../../src/store/api/auth/password-workers.ts";
@@ -28,6 +29,12 @@ export function replaceGlobals(
     replace(performance, "now", () => clock.now()),
     replace(Date, "now", () => Math.floor(clock.wallNow())),
     replace(Math, "random", () => random.float()),
+    replace(nodeCrypto(), "randomFillSync", (array) => {
+      const { buffer, byteOffset, byteLength } = array as Uint8Array;
+      const bytes = new Uint8Array(buffer, byteOffset, byteLength);
+      for (const at of bytes.keys()) bytes[at] = random.uint32();
+      return array;
+    }),
     replace(AbortSignal, "timeout", (delayMs) => {
       const timeout = new AbortController();
       clock.setTimer(delayMs, () => timeout.abort(new DOMException("timed out", "TimeoutError")));

@@ -2,6 +2,7 @@
 // and one for lease renewals, and closes them in `close`.
 
 import { assert } from "../base/assert.ts";
+import { TransientMap } from "../base/collections/transient.ts";
 import { hint, Kind } from "../base/options/option-rules.ts";
 import { findStrayAddress } from "../base/options/stray-address.ts";
 import { StatusError } from "../base/status.ts";
@@ -377,7 +378,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     endpoints,
     caller,
     ttlLeases,
-    updateBatches: new Map(),
+    updateBatches: new TransientMap(),
     origins: new Origins(),
     multiplexer: new WatchMultiplexer(caller),
     leases,

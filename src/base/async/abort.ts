@@ -3,6 +3,8 @@
 // One signal may cancel a whole burst of calls. Node takes quadratic time to add that many listeners,
 // and warns at more than ten. All of Portal's listeners on a signal therefore share one of Node's.
 
+import { LightAbortController } from "./light-abort.ts";
+
 interface SharedListener {
   readonly listeners: Set<() => void>;
   readonly onAbort: () => void;
@@ -12,12 +14,14 @@ const sharedListeners = new WeakMap<AbortSignal, SharedListener>();
 
 /** Calls `listener` once when `signal` aborts, unless the caller calls `stopListening` first. */
 export function listenForAbort(signal: AbortSignal, listener: () => void): void {
+  if (signal instanceof LightAbortController) return signal.addEventListener("abort", listener);
   const { listeners, onAbort } = sharedListeners.get(signal) ?? shareListener(signal);
   if (listeners.size === 0) signal.addEventListener("abort", onAbort, { once: true });
   listeners.add(listener);
 }
 
 export function stopListening(signal: AbortSignal | undefined, listener: () => void): void {
+  if (signal instanceof LightAbortController) return signal.removeEventListener("abort", listener);
   const shared = signal && sharedListeners.get(signal);
   if (shared?.listeners.delete(listener) && shared.listeners.size === 0)
     signal?.removeEventListener("abort", shared.onAbort);

@@ -19,9 +19,10 @@
 // Invariant: a write is never sent, or sent again, after a later write of its key may have taken effect.
 // `overlapBurst` makes the only exception.
 
+import { TransientMap } from "../../base/collections/transient.ts";
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../errors.ts";
-import { type Lane, Lanes } from "./lanes.ts";
+import { type Keys, Lane, Lanes } from "./lanes.ts";
 import { overlapBurst } from "./overlap-burst.ts";
 import { Stalls } from "./stalls.ts";
 import { type Access, type Stall, Turn } from "./turn.ts";
@@ -41,13 +42,15 @@ const maxQuietWrites = 8;
 const causes = ["function", "schema", "member"] as const;
 type Delay = (typeof causes)[number];
 
+const noKeys: readonly Keys[] = [];
+
 export class CallOrder {
   /** The number of calls so far. */
   position = 0;
   readonly #keepsOrder: () => boolean | undefined;
   readonly #lanes = new Lanes<Turn>();
   /** The unfinished plain writes by position, and the position of the first that is unsent. */
-  readonly #line = new Map<number, Turn>();
+  readonly #line = new TransientMap<number, Turn>();
   #head = 1;
   #keepsLine = true;
   /**
@@ -110,7 +113,9 @@ export class CallOrder {
     const followsLine = turn.access.kind === "write" && this.#keepsLine;
     if (followsLine && turn.position > this.#head) return false;
     while (earlier.length > 0 && !turn.waitsFor(earlier.at(-1) as Turn)) earlier.pop();
-    return earlier.findLast((other) => !mayPass(turn, other)) === undefined;
+    for (let at = earlier.length - 1; at >= 0; at--)
+      if (!mayPass(turn, earlier[at] as Turn)) return false;
+    return true;
   }
 
   /** Resolves when the turn is ready or finished. Only one caller may wait at a time. */
@@ -162,7 +167,7 @@ export class CallOrder {
   /** Ends one of the turn's calls. Once all have ended, later calls proceed and this does nothing. */
   finish(turn: Turn): void {
     if (turn.calls === 0 || this.#count(turn, -1) > 0) return;
-    this.#line.delete(turn.position);
+    if (turn.access.kind === "write") this.#line.delete(turn.position);
     turn.state = "finished";
     this.#wake(turn);
     if (turn === this.#lone) {
@@ -176,7 +181,8 @@ export class CallOrder {
       one.state = "cleared";
       for (const other of one.earlier) one.unfollow(other);
       one.earlier.length = 0;
-      for (const lane of [...one.written, ...one.read]) this.#lanes.leave(lane, one);
+      for (const lane of one.written) this.#lanes.leave(lane, one);
+      for (const lane of one.read) this.#lanes.leave(lane, one);
       for (const other of one.later) {
         other.unfollow(one);
         const isLast = !one.isRead && other.unclearedWrites === 0;
@@ -188,11 +194,11 @@ export class CallOrder {
   }
 
   /** Reports that a write is held up, until the returned function is called. */
-  delay({ written, delays }: Turn, cause: Delay): () => void {
+  delay(turn: Turn, cause: Delay): () => void {
     const add = (step: number) => {
-      delays[cause] += step;
+      turn.delays[cause] += step;
       if (cause === "function") this.#functions.running += step;
-      for (const lane of written) lane.delays[cause] += step;
+      for (const lane of turn.written) lane.delays[cause] += step;
     };
     if (cause === "function") this.#functions.startedAt = this.position;
     add(1);
@@ -213,16 +219,21 @@ export class CallOrder {
   }
 
   #joinLanes(turn: Turn): void {
-    const { reads = [], writes = [] } = turn.access;
+    const { reads = noKeys, writes = noKeys } = turn.access;
     const { running, startedAt } = this.#functions;
-    this.#stalls.place(turn, this.#conflictsOf(turn.access), running > 0 ? startedAt : undefined);
+    const lanes = this.#lanes;
+    turn.written = writes.map((keys) => lanes.join(keys));
+    // A range can take long to read, so its reader joins no lane, and does not delay later writes.
+    const read = reads.map((keys) =>
+      keys.rangeEnd?.length ? new Lane<Turn>(keys) : lanes.join(keys),
+    );
+    turn.read = read.every(isJoined) ? read : read.filter(isJoined);
+    const conflicts = this.#conflictsOf(turn, read);
+    if (conflicts) this.#stalls.place(turn, conflicts, running > 0 ? startedAt : undefined);
     for (const other of turn.earlier) other.hasLaterWrite ||= writes.length > 0;
-    for (const keys of writes) turn.written.push(this.#lanes.join(keys));
-    // A range can take long to read, so its reader does not delay later writes.
-    for (const keys of reads) if (!keys.rangeEnd?.length) turn.read.push(this.#lanes.join(keys));
-    for (const lane of turn.read) lane.reads.add(turn);
+    for (const lane of turn.read) lane.reads = (lane.reads ?? new Set<Turn>()).add(turn);
     for (const lane of turn.written) {
-      if (lane.reads.size > 0) lane.reads.clear();
+      lane.reads = undefined;
       lane.lastWrite = turn;
       if (turn.access.kind === "write") lane.lastPlainWrite = turn;
     }
@@ -239,39 +250,46 @@ export class CallOrder {
       for (const cause of causes) lane.delays[cause] += turn.delays[cause];
   }
 
-  #conflictsOf({ kind, reads = [], writes = [], heldSince, followsChecks }: Access): Set<Turn> {
-    const found = new Set<Turn | undefined>();
-    for (const lane of writes.flatMap((keys) => this.#lanes.overlapping(keys))) {
-      found.add(lane.lastWrite);
-      for (const read of lane.reads) found.add(read);
-    }
-    for (const { delays, lastWrite } of reads.flatMap((keys) => this.#lanes.overlapping(keys))) {
-      const mayBeOwn = delays.function > 0 || (delays.schema > 0 && !followsChecks);
-      if (kind !== "read" || !mayBeOwn) found.add(lastWrite);
-    }
-    const guarded = heldSince === undefined ? [] : this.#lanes.all();
-    for (const { delays, lastWrite, lastPlainWrite, writtenAt } of guarded) {
+  /** Returns undefined if there are none, as for most calls. */
+  #conflictsOf({ access, written }: Turn, read: readonly Lane<Turn>[]): Set<Turn> | undefined {
+    const { kind, heldSince, followsChecks } = access;
+    let found: Set<Turn> | undefined;
+    for (const lane of written)
+      for (const { lastWrite, reads } of this.#lanes.overlapping(lane)) {
+        found = including(found, lastWrite);
+        if (reads) for (const other of reads) found = including(found, other);
+      }
+    for (const lane of read)
+      for (const { delays, lastWrite } of this.#lanes.overlapping(lane)) {
+        const mayBeOwn = delays.function > 0 || (delays.schema > 0 && !followsChecks);
+        if (kind !== "read" || !mayBeOwn) found = including(found, lastWrite);
+      }
+    if (heldSince === undefined) return found;
+    for (const { delays, lastWrite, lastPlainWrite, writtenAt } of this.#lanes.all()) {
       const mayBeOwn = delays.function > 0 && lastWrite?.access.kind === "update";
-      if (writtenAt > Number(heldSince) && !mayBeOwn) found.add(lastWrite);
+      if (writtenAt > heldSince && !mayBeOwn) found = including(found, lastWrite);
       // A release may pass the last updates, but not a plain write that waits among them.
-      else if (Number(lastPlainWrite?.position) > Number(heldSince)) found.add(lastPlainWrite);
+      else if (Number(lastPlainWrite?.position) > heldSince)
+        found = including(found, lastPlainWrite);
     }
-    found.delete(undefined);
-    return found as Set<Turn>;
+    return found;
   }
 
   /** Moves the head to the first unsent write, and wakes the writes that the line no longer holds. */
   #advance(): void {
     const line = this.#line;
-    const isNext = (turn?: Turn) => turn?.state === "waiting" && !turn.isAside;
+    let next: Turn | undefined;
     do {
-      while (this.#head <= this.position && !isNext(line.get(this.#head)))
-        this.#wake(line.get(this.#head++));
-    } while (line.get(this.#head)?.earlier.length && this.#stalls.count("line"));
+      for (next = line.get(this.#head); this.#head <= this.position && !isUnsent(next); ) {
+        this.#head++;
+        this.#wake(next);
+        next = line.get(this.#head);
+      }
+    } while (next?.earlier.length && this.#stalls.count("line"));
     const wasKept = this.#keepsLine;
     this.#keepsLine = this.#keepsOrder() !== false;
     if (wasKept && !this.#keepsLine) for (const turn of line.values()) this.#wake(turn);
-    else this.#wake(line.get(this.#head));
+    else this.#wake(next);
   }
 
   #wake(turn: Turn | undefined): void {
@@ -306,6 +324,19 @@ function mayPass(turn: Turn, other: Turn): boolean {
   if (access.kind === "read") return isOnSilentMember(other);
   const isInSequence = other.state === "sent" && other.isNumbered && other.sequence === sequence;
   return access.kind === "write" && isInSequence;
+}
+
+function including(turns: Set<Turn> | undefined, turn: Turn | undefined): Set<Turn> | undefined {
+  return turn ? (turns ?? new Set<Turn>()).add(turn) : turns;
+}
+
+/** Reports whether the line waits for the turn. */
+function isUnsent(turn: Turn | undefined): boolean {
+  return turn?.state === "waiting" && !turn.isAside;
+}
+
+function isJoined(lane: Lane<Turn>): boolean {
+  return lane.turns > 0;
 }
 
 function isBusy(lane: Lane<Turn>): boolean {

@@ -73,6 +73,7 @@ const staleTokenMessages: ReadonlySet<string> = new Set([
   EtcdErrors.userEmpty.message,
 ]);
 
+const noRules: CallRules = { read: (options) => options };
 const loginGraceMs = 50;
 const maxIdleSequences = 1_000;
 
@@ -90,6 +91,7 @@ export class Caller implements CallHost {
   /** Closes a client that borrows its transport, if the transport's owner has been closed. */
   closeIfOrphaned: (() => void) | undefined;
   outage: StatusError | undefined;
+  closed = false;
   readonly tokens: TokenSource | undefined;
   readonly #options: CallerOptions;
   readonly #sequences = new Map<string | undefined, WriteSequence>();
@@ -102,10 +104,6 @@ export class Caller implements CallHost {
     this.clock = dependencies.clock;
     this.random = dependencies.random;
     this.tokens = dependencies.tokens;
-  }
-
-  get closed(): boolean {
-    return this.#closing.signal.aborted;
   }
 
   get currentToken(): string | undefined {
@@ -122,6 +120,7 @@ export class Caller implements CallHost {
   }
 
   close(): void {
+    this.closed = true;
     this.#closing.abort();
   }
 
@@ -132,6 +131,24 @@ export class Caller implements CallHost {
   /** Sends a request that changes the store. See `unary`. */
   readonly write: Send = (stub, request, options, rules, turn) =>
     this.unary((rpc) => stub(request, rpc), "write", options, rules, turn);
+
+  /** Makes a call that consists of one request, in a turn of its own. `options` must be valid. */
+  single<Request, Response>(
+    access: Access,
+    stub: (request: Request, options: RpcCallOptions) => Promise<Response>,
+    request: NoInfer<Request>,
+    options: CallOptions,
+  ): Promise<Response> {
+    const turn = this.order.enter(access);
+    turn.endsWithRequest = true;
+    return this.unary(
+      (rpc) => stub(request, rpc),
+      turn.isRead ? "read" : "write",
+      options,
+      noRules,
+      turn,
+    );
+  }
 
   /** Gives a call its place in the order. `run` must pass it to `unary`. */
   async inOrder<Result>(access: Access, run: (turn: Turn) => Promise<Result>): Promise<Result> {
@@ -167,6 +184,7 @@ export class Caller implements CallHost {
       const call = { send, isRead, isRepeatable, options, deadlineMs, turn, copies };
       return new UnaryCall(call, this).run();
     } catch (error) {
+      if (turn?.endsWithRequest) this.order.finish(turn);
       return Promise.reject(error);
     }
   }

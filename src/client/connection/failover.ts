@@ -23,6 +23,7 @@
 import { setMaxListeners } from "node:events";
 import { Backoff } from "../../base/async/backoff.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
+import { TransientSet } from "../../base/collections/transient.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { delay, settlesWithin } from "../../io/time/delay.ts";
@@ -79,7 +80,7 @@ interface TrackedCall {
 export class Failover {
   #targets: readonly string[];
   readonly #dependencies: FailoverDependencies;
-  readonly #calls = new Set<TrackedCall>();
+  readonly #calls = new TransientSet<TrackedCall>();
   /** Channels to members that the client has left, which still have calls in flight. */
   readonly #retired = new Set<Channel>();
   #channel: Channel;
@@ -266,7 +267,7 @@ export class Failover {
   #moveTo(channel: Channel): void {
     this.#retired.add(this.#channel);
     this.#channel = channel;
-    for (const call of [...this.#calls]) this.#abandon(call);
+    for (const call of this.#calls.values()) this.#abandon(call);
     this.#moved.abort();
     this.#moved = new AbortController();
     this.#wakeAt(0);
@@ -277,7 +278,7 @@ export class Failover {
    * them only after its request timeout of 7 s.
    */
   #resendAfterElection(): void {
-    for (const call of [...this.#calls]) {
+    for (const call of this.#calls.values()) {
       const isUnary = call.options.patienceMs !== undefined;
       if (isUnary && call.term !== 0 && call.term < this.#term) this.#abandon(call);
     }
@@ -310,7 +311,7 @@ export class Failover {
     const nowMs = this.#dependencies.clock.now();
     let nextMs = Number.POSITIVE_INFINITY;
     let shortestMs = Number.POSITIVE_INFINITY;
-    for (const call of this.#calls) {
+    for (const call of this.#calls.values()) {
       if (call.dueAtMs <= nowMs) {
         const { patienceMs } = call.options;
         const leftMs = patienceMs === undefined ? quietMs - this.#silenceMs() : 0;

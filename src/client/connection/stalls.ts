@@ -51,7 +51,6 @@ export class Stalls {
    * `functionStart` is the position at which the latest one started. The caller must `forget` the turn.
    */
   place(turn: Turn, conflicts: Set<Turn>, functionStart: number | undefined): void {
-    if (conflicts.size === 0) return;
     if (turn.isRead || turn.access.heldSince !== undefined) this.count("function");
     turn.followOrPass(conflicts, (other) => mayPass(turn, other, turn.position));
     if (turn.isRead && functionStart !== undefined) this.#ownReads.set(turn, functionStart);

@@ -26,15 +26,16 @@ export interface Access {
 const stallKinds = ["function", "schema", "line"] as const;
 export type Stall = (typeof stallKinds)[number];
 
+const noLanes: readonly Lane<Turn>[] = [];
+const noTurns: ReadonlySet<Turn> = new Set();
+
 export class Turn {
   readonly access: Access;
   readonly position: number;
-  readonly written: Lane<Turn>[] = [];
-  readonly read: Lane<Turn>[] = [];
+  written = noLanes;
+  read = noLanes;
   /** The turns that this one has followed. `waitsFor` reports whether it still follows one. */
   readonly earlier: Turn[] = [];
-  /** The turns that directly wait for this one. */
-  readonly later = new Set<Turn>();
   /** A finished turn is cleared once the earlier writes are, since its call may give up before them. */
   state: "waiting" | "sent" | "finished" | "cleared" = "waiting";
   readonly delays = { function: 0, schema: 0, member: 0 };
@@ -45,6 +46,8 @@ export class Turn {
   /** The number of unfinished calls that share the turn. */
   calls = 0;
   hasLaterWrite = false;
+  /** True if the call is a single request, whose `UnaryCall` finishes the turn. */
+  endsWithRequest = false;
   /** The sequence of the turn's write, and whether the write in flight has a number in it. */
   sequence: object | undefined;
   isNumbered = false;
@@ -53,10 +56,16 @@ export class Turn {
   onReady: (() => void) | undefined;
   /** Asks a waiting update to start its functions before its turn. */
   startEarly: (() => void) | undefined;
+  #later: Set<Turn> | undefined;
 
   constructor(access: Access, position: number) {
     this.access = access;
     this.position = position;
+  }
+
+  /** The turns that directly wait for this one. */
+  get later(): ReadonlySet<Turn> {
+    return this.#later ?? noTurns;
   }
 
   get isRead(): boolean {
@@ -70,12 +79,12 @@ export class Turn {
   follow(other: Turn): void {
     if (this.waitsFor(other)) return;
     this.earlier.push(other);
-    other.later.add(this);
+    other.#later = (other.#later ?? new Set<Turn>()).add(this);
     this.#countEdge(other, 1);
   }
 
   unfollow(other: Turn): void {
-    if (other.later.delete(this)) this.#countEdge(other, -1);
+    if (other.#later?.delete(this)) this.#countEdge(other, -1);
   }
 
   /** Follows `others`, but replaces each one that it may pass with the writes that this one waits for. */

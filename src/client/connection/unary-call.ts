@@ -81,6 +81,7 @@ export class UnaryCall<Response> {
     } finally {
       this.#endStalls?.();
       copies?.end();
+      if (turn?.endsWithRequest) host.order.finish(turn);
     }
   }
 

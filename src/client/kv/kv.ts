@@ -3,7 +3,12 @@
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { withoutIndex } from "../../base/options/ttl.ts";
-import type { DeepPartial, RangeRequest } from "../../wire/generated/rpc.ts";
+import type {
+  DeepPartial,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+} from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
@@ -40,6 +45,7 @@ import {
 import {
   type DeleteOptions,
   deleteRules,
+  type Put,
   type PutOptions,
   preparePut,
   putRules,
@@ -47,6 +53,8 @@ import {
 
 /** The options of `Kv.pages` and `Kv.scan`, which always read a whole range in key order. */
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
+
+type Revise = (stored: Uint8Array) => string | Promise<string>;
 
 const compactRules = clientOptionRules("compact", { ...callKinds, physical: Kind.boolean });
 
@@ -59,6 +67,8 @@ export class Kv {
   readonly #stubs: Caller["transport"]["kv"];
   readonly #keyspace: Keyspace;
   readonly #shared: KvDependencies;
+  readonly #putResult = (response: PutResponse) => putResult(response, this.#keyspace);
+  readonly #firstPair = ({ kvs }: RangeResponse) => kvs[0] && this.#keyspace.keyValue(kvs[0]);
 
   /** @internal */
   constructor(keyspace: Keyspace, shared: KvDependencies) {
@@ -88,32 +98,45 @@ export class Kv {
   }
 
   /** Writes a key. With `ttlMs`, the key expires. */
-  async put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
+  put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
     // A forgotten `await` must fail like any other value that is not bytes.
-    if (value instanceof Promise) toBytes(value);
+    if (value instanceof Promise) return new Promise(() => toBytes(value));
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
-    return await this.putRevised(key, value, withoutIndex(options, arguments[3]));
+    return this.putRevised(key, value, withoutIndex(options, arguments[3]));
   }
 
   /**
    * @internal Like `put`, for a value that a schema may still be checking. If the key exists, `revise`
    * chooses the value instead, atomically.
    */
-  async putRevised(
+  putRevised(
     key: Bytes,
     value: Bytes | Promise<Bytes>,
     options: PutOptions = {},
-    revise?: (stored: Uint8Array) => string | Promise<string>,
+    revise?: Revise,
+  ): Promise<PutResult> {
+    try {
+      const checked = value instanceof Promise && markHandled(value);
+      const request = preparePut(key, checked ? "" : (value as Bytes), options)(this.#keyspace);
+      if (checked || revise || request.expiry)
+        return this.#putInSteps(key, request, options, checked, revise);
+      const access = { kind: "write", writes: [request] } as const;
+      return this.#caller
+        .single(access, this.#stubs.put, request, putRules.read(options))
+        .then(this.#putResult);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #putInSteps(
+    key: Bytes,
+    request: Put,
+    options: PutOptions,
+    checked: Promise<Bytes> | false,
+    revise: Revise | undefined,
   ): Promise<PutResult> {
     const { caller, ttlLeases } = this.#shared;
-    const checked = value instanceof Promise && markHandled(value);
-    const request = preparePut(key, checked ? "" : (value as Bytes), options)(this.#keyspace);
-    if (!checked && !revise && !request.expiry) {
-      const response = await caller.inOrder({ kind: "write", writes: [request] }, (turn) =>
-        caller.write(this.#stubs.put, request, options, putRules, turn),
-      );
-      return putResult(response, this.#keyspace);
-    }
     const remaining = caller.shareTimeLimit(putRules.read(options));
     const access = { kind: revise ? "update" : "write", writes: [request] } as const;
     return caller.inOrder(access, async (turn) => {
@@ -128,10 +151,11 @@ export class Kv {
         if (results[0]) return { header, revision, previous: results[0].previous };
       }
       const { expiry } = request;
-      return ttlLeases.attach(expiry ? [expiry] : [], remaining, async (idOf) => {
+      return ttlLeases.attach(expiry ? [expiry] : [], remaining, (idOf) => {
         if (expiry) request.lease = idOf(expiry);
-        const response = await caller.write(this.#stubs.put, request, remaining(), putRules, turn);
-        return putResult(response, this.#keyspace);
+        return caller
+          .write(this.#stubs.put, request, remaining(), putRules, turn)
+          .then(this.#putResult);
       });
     });
   }
@@ -163,15 +187,14 @@ export class Kv {
    * The change is never applied twice. If the client cannot determine whether it was applied, the
    * call rejects with an `OutcomeUnknownError`.
    */
-  async update(
+  update(
     key: Bytes,
     updater: Updater<KeyValue, Bytes>,
     options?: UpdateOptions,
   ): Promise<UpdateResult<KeyValue | undefined>> {
     const changeOne: MultiUpdater<KeyValue, Bytes> = ([kv]) =>
       whenResolved(updater(kv), (change) => [change]);
-    const { changed, current, revision } = await this.updateAll([key], changeOne, options);
-    return { changed, current: current[0], revision };
+    return this.updateAll([key], changeOne, options).then(resultOfOne);
   }
 
   /** Like `update`, for several keys. It writes in one transaction, and only if none has changed. */
@@ -187,8 +210,12 @@ export class Kv {
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {
     const range = this.#keyspace.range(toWireRange(selector));
     const request = { prevKv: options.prevKv ?? false, ...range };
-    const response = await this.#caller.inOrder({ kind: "write", writes: [range] }, (turn) =>
-      this.#caller.write(this.#stubs.deleteRange, request, options, deleteRules, turn),
+    const access = { kind: "write", writes: [range] } as const;
+    const response = await this.#caller.single(
+      access,
+      this.#stubs.deleteRange,
+      request,
+      deleteRules.read(options),
     );
     return deleteResult(response, this.#keyspace);
   }
@@ -265,19 +292,12 @@ export class Kv {
   }
 
   /** This is the most frequent call, so it builds no `RangeResult` and no further promises. */
-  async #get(
-    key: Bytes,
-    options: ReadOptions,
-    followsChecks: boolean,
-  ): Promise<KeyValue | undefined> {
-    const caller = this.#caller;
-    const request = rangeRequest(this.#keyspace.range(toWireRange(key)), options);
-    const turn = caller.order.enter(accessOf(request, followsChecks));
+  #get(key: Bytes, options: ReadOptions, followsChecks: boolean): Promise<KeyValue | undefined> {
     try {
-      const { kvs } = await caller.read(this.#stubs.range, request, options, rangeRules, turn);
-      return kvs[0] && this.#keyspace.keyValue(kvs[0]);
-    } finally {
-      caller.order.finish(turn);
+      const request = rangeRequest(this.#keyspace.range(toWireRange(key)), options);
+      return this.#read(request, options, followsChecks).then(this.#firstPair);
+    } catch (error) {
+      return Promise.reject(error);
     }
   }
 
@@ -289,11 +309,18 @@ export class Kv {
     return rangeResult(await this.#read(request, options), this.#keyspace);
   }
 
-  #read(request: DeepPartial<RangeRequest>, options: CallOptions) {
-    return this.#caller.inOrder(accessOf(request, false), (turn) =>
-      this.#caller.read(this.#stubs.range, request, options, rangeRules, turn),
-    );
+  #read(request: DeepPartial<RangeRequest>, options: CallOptions, followsChecks = false) {
+    const access = accessOf(request, followsChecks);
+    return this.#caller.single(access, this.#stubs.range, request, rangeRules.read(options));
   }
+}
+
+function resultOfOne({
+  changed,
+  current,
+  revision,
+}: UpdateResult<readonly (KeyValue | undefined)[]>) {
+  return { changed, current: current[0], revision };
 }
 
 function accessOf(request: DeepPartial<RangeRequest>, followsChecks: boolean): Access {

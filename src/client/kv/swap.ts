@@ -86,7 +86,9 @@ export async function swap(
   const names = () => namesOf(writes.map(({ key }) => key));
   const request = requestOf(steps, keyspace);
   const send = writes.length > 0 ? caller.write : caller.read;
-  const limits = { ...options, tally: doubt, repeatable: writes.some(({ before }) => before) };
+  const { signal, token, timeoutMs } = options;
+  const hasGuard = writes.some(({ before }) => before);
+  const limits = { signal, token, timeoutMs, tally: doubt, repeatable: hasGuard } as CallOptions;
   let response: TxnResponse;
   try {
     response = await send(caller.transport.kv.txn, request, limits, callRules, turn);

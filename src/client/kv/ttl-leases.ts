@@ -4,6 +4,10 @@
 // Invariant: a key never expires early. A lease is reused only if it lasts for the whole TTL, counted
 // from before its grant was sent, and it is revoked only if the server reports that it has no keys.
 //
+// On Portal, the client chooses the lease's ID and sends the write right behind the grant. Their numbers
+// keep the order, so they share a round trip and a sync. The ID has 62 random bits, because a write that
+// met another client's lease of that ID would attach to it.
+//
 // A key normally has a lease of its own, because a program may renew or revoke a key's lease. The
 // first lease has the exact TTL. If the key is soon written again, the next one is longer by a small
 // slack, and serves the writes during that time. With `sharesLease`, all keys that expire within the
@@ -20,9 +24,11 @@
 
 import { latin1 } from "../../base/bytes.ts";
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
+import { nodeCrypto } from "../../io/node-modules.ts";
 import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
 import type { CallOptions } from "../call-options.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
+import { SequencedWrite } from "../connection/write-sequence.ts";
 import { hasReason, isFinalFailure } from "../errors.ts";
 
 export interface Expiry {
@@ -36,8 +42,14 @@ export interface Expiry {
 
 type Renew = (id: bigint, options: CallOptions) => Promise<unknown>;
 
+type GrantKind = "any" | "new" | "single-use";
+
 interface Grant {
-  readonly id: Promise<bigint>;
+  /** The call and its latest request, until the lease has been granted. */
+  answer: Promise<{ readonly ID: bigint }> | undefined;
+  request: RpcCallOptions | undefined;
+  /** The ID that the client has chosen or the server has returned, or 0. */
+  id: bigint;
   readonly token: string | undefined;
   readonly ttlMs: number;
   /** The time before the grant was sent, on both clocks. */
@@ -72,6 +84,7 @@ export class TtlLeases {
   /** The leases to check, oldest first. Those that do not fit are left to expire. */
   readonly #granted = new BoundedQueue<Grant>(sweep.maxLeases);
   readonly #firstKeys = new Set<string>();
+  readonly #randomBits = new BigUint64Array(1);
   #grants = 0;
 
   constructor(caller: Caller, renew?: Renew) {
@@ -81,22 +94,24 @@ export class TtlLeases {
 
   /**
    * Runs `write` with a lease for each expiry. If a lease turns out to be gone or unusable, it runs
-   * `write` once more with new ones. An infinite TTL needs no lease.
+   * `write` once more with new ones. An infinite TTL needs no lease. If `write` may leave out a lease
+   * whose refusal the caller must learn, `awaitsGrants` must be set.
    */
   attach<Result extends { readonly revision: number }>(
     expiries: readonly Expiry[],
     remaining: TimeLimit,
     write: (idOf: (expiry: Expiry) => bigint) => Promise<Result>,
+    awaitsGrants = false,
   ): Promise<Result> {
     const finite = expiries.filter(({ ttlMs }) => Number.isFinite(ttlMs));
     if (finite.length === 0) return write(() => 0n);
     if (finite.length === 1)
-      return this.#attach(finite, remaining, ([id = 0n]) =>
+      return this.#attach(finite, remaining, awaitsGrants, ([id = 0n]) =>
         write(({ ttlMs }) => (Number.isFinite(ttlMs) ? id : 0n)),
       );
     finite.sort((one, other) => one.ttlMs - other.ttlMs);
     const distinct = new Map(finite.map((expiry) => [nameOf(expiry), expiry]));
-    return this.#attach([...distinct.values()], remaining, (ids) => {
+    return this.#attach([...distinct.values()], remaining, awaitsGrants, (ids) => {
       const byName = new Map([...distinct.keys()].map((name, at) => [name, ids[at]]));
       return write((expiry) => byName.get(nameOf(expiry)) ?? 0n);
     });
@@ -105,6 +120,7 @@ export class TtlLeases {
   async #attach<Result extends { readonly revision: number }>(
     distinct: readonly Expiry[],
     remaining: TimeLimit,
+    awaitsGrants: boolean,
     write: (ids: readonly bigint[]) => Promise<Result>,
   ): Promise<Result> {
     const formerIds = distinct.map(
@@ -119,16 +135,15 @@ export class TtlLeases {
         return this.#grantFor(own, options, "single-use");
       });
       const reused = grants.filter((grant) => grant.uses++ > 0);
-      const granted = () => Promise.all(grants.map(({ id }) => id));
-      let isGranted = false;
+      let isSent = false;
       for (const grant of grants) grant.unanswered++;
       try {
-        // A write that has a lease must not be overtaken by the time limit of the lease's first user.
-        const isPending = reused.some(({ revision }) => revision === 0);
-        const all = isPending ? this.#caller.waitFor("a lease", options, granted) : granted();
-        const ids = await all;
-        isGranted = true;
+        // Another call's grant may still be cancelled, and a second try could come too late for its place.
+        if (!grants.every(awaitsGrants || reused[0] ? isGranted : mayBeFollowed))
+          await this.#waitFor(grants, reused[0], options);
+        const ids = grants.map(({ id }) => id);
         const former = formerIds.some(Boolean) ? await Promise.all(formerIds) : [];
+        isSent = true;
         const result = await write(ids);
         for (const [at, grant] of grants.entries()) {
           const { ttlMs } = distinct[at] as Expiry;
@@ -144,14 +159,24 @@ export class TtlLeases {
         }
         return result;
       } catch (error) {
-        if (!isGranted || isFinalFailure(error)) for (const grant of grants) grant.unanswered--;
+        if (!isSent || isFinalFailure(error)) for (const grant of grants) grant.unanswered--;
         // A put also needs permission for the other keys of its lease.
-        const isUnusable = reused[0] && (!isGranted || hasReason(error, "permissionDenied"));
+        const isUnusable = reused[0] && (!isSent || hasReason(error, "permissionDenied"));
         const needsAnother = hasReason(error, "leaseNotFound") || hasReason(error, "leaseExists");
         if (isLast || !(isUnusable || needsAnother)) throw error;
         for (const grant of grants) grant.isOpen = false;
       }
     }
+  }
+
+  /** A write that reuses a lease has a time limit of its own, apart from that of the lease's first user. */
+  #waitFor(
+    grants: Grant[],
+    reused: Grant | undefined,
+    options: ReturnType<TimeLimit>,
+  ): Promise<unknown> {
+    const granted = () => Promise.all(grants.map(({ answer }) => answer));
+    return reused ? this.#caller.waitFor("a lease", options, granted) : granted();
   }
 
   /** Stops reusing a lease that the application revokes, so that the next write needs no retry. */
@@ -177,12 +202,8 @@ export class TtlLeases {
     );
   }
 
-  #grantFor(
-    { ttlMs, owner, isShared }: Expiry,
-    options: CallOptions,
-    kind: "any" | "new" | "single-use",
-  ): Grant {
-    const { clock, transport, random } = this.#caller;
+  #grantFor({ ttlMs, owner, isShared }: Expiry, options: CallOptions, kind: GrantKind): Grant {
+    const { clock, transport } = this.#caller;
     const slackMs = 1_000 * Math.max(1, Math.min(60, Math.floor(ttlMs / 20_000)));
     const period = isShared ? `${slackMs}/${Math.floor((clock.now() + ttlMs) / slackMs)}` : "";
     const name = `${options.token} ${period} ${owner}`;
@@ -200,10 +221,10 @@ export class TtlLeases {
         return latest;
     }
     const TTL = Math.min((wholeMs + (isBusy ? slackMs : 0)) / 1_000, Number.MAX_SAFE_INTEGER);
-    const ID =
-      kind === "single-use" ? (singleUse.mark << 32n) + BigInt(Math.floor(random() * 2 ** 32)) : 0n;
-    const send = (rpc: RpcCallOptions) => transport.lease.leaseGrant({ TTL, ID }, rpc);
+    const ID = this.#chooseId(kind);
     const grant: Grant = {
+      id: ID,
+      request: undefined,
       steadyMs: clock.now(),
       wallMs: clock.wallNow(),
       ttlMs: TTL * 1_000,
@@ -213,17 +234,33 @@ export class TtlLeases {
       unanswered: 0,
       revision: 0,
       isOpen: kind !== "single-use",
-      id: this.#caller.unary(send, "grant", options).then(({ ID }) => ID),
+      answer: undefined,
     };
+    const send = (rpc: RpcCallOptions) => {
+      grant.request = rpc;
+      return transport.lease.leaseGrant({ TTL, ID }, rpc);
+    };
+    grant.answer = this.#caller.unary(send, "grant", options);
     if (this.#latest.size >= 2 * maxOwners) this.#latest.clear();
     if (owner.length <= maxOwnerLength) this.#latest.set(name, grant);
-    grant.id.then(
-      (id) => this.#track(id, grant),
+    grant.answer.then(
+      ({ ID }) => this.#track(ID, grant),
       () => {
         grant.isOpen = false;
       },
     );
     return grant;
+  }
+
+  /** With 0, the server chooses. A second try thus waits for its grant, and reports the grant's error. */
+  #chooseId(kind: GrantKind): bigint {
+    const { random, transport } = this.#caller;
+    if (kind === "single-use")
+      return (singleUse.mark << 32n) + BigInt(Math.floor(random() * 2 ** 32));
+    if (kind === "new" || !transport.keepsOrder?.()) return 0n;
+    // The client's `random` could share its seed with another process.
+    const bits = nodeCrypto().randomFillSync(this.#randomBits)[0] as bigint;
+    return (bits >> 2n) + 1n;
   }
 
   /** The monotonic clock stops while the machine is suspended, and the wall clock can be set back. */
@@ -232,11 +269,16 @@ export class TtlLeases {
     return Math.max(clock.now() - steadyMs, clock.wallNow() - wallMs);
   }
 
-  async #track(id: bigint, grant: Grant): Promise<void> {
+  #track(id: bigint, grant: Grant): void {
+    grant.id = id;
+    grant.answer = grant.request = undefined;
     this.#latest.set(id, grant);
     if (grant.ttlMs <= minRevokedTtlMs) return;
     this.#granted.push(grant);
-    if (++this.#grants % sweep.everyGrants !== 0) return;
+    if (++this.#grants % sweep.everyGrants === 0) void this.#sweep();
+  }
+
+  async #sweep(): Promise<void> {
     for (let step = 0; step < sweep.maxSteps && this.#granted.length > sweep.minLeases; step++) {
       const oldest = this.#granted.shift() as Grant;
       // A lease that cannot be checked now is checked again later.
@@ -250,15 +292,10 @@ export class TtlLeases {
     if (grant.ttlMs - this.#ageMsOf(grant) <= minRevokedTtlMs) return true;
     if (grant.unanswered > 0) return false;
     const { uses, token, revision } = grant;
-    return this.#revokeIfEmpty(
-      await grant.id,
-      revision,
-      token === undefined ? {} : { token },
-      () => {
-        if (grant.uses === uses) grant.isOpen = false;
-        return grant.uses === uses;
-      },
-    );
+    return this.#revokeIfEmpty(grant.id, revision, token === undefined ? {} : { token }, () => {
+      if (grant.uses === uses) grant.isOpen = false;
+      return grant.uses === uses;
+    });
   }
 
   /**
@@ -280,6 +317,17 @@ export class TtlLeases {
     });
     return true;
   }
+}
+
+function isGranted({ answer }: Grant): boolean {
+  return answer === undefined;
+}
+
+/** Reports whether a write that is sent now will find the lease, unless the grant fails. */
+function mayBeFollowed({ answer, request, id }: Grant): boolean {
+  const copy = request?.stamper;
+  if (answer === undefined) return true;
+  return id !== 0n && copy instanceof SequencedWrite && copy.isUnsettled && copy.isInFlight;
 }
 
 /** The expiries of one write that have the same name use the lease of the longest. */

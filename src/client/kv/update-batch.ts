@@ -16,6 +16,7 @@
 // round trip, whereas the winner's next round takes two, so contending processes alternate.
 
 import { backoffDelayMs } from "../../base/async/backoff.ts";
+import { LightAbortController } from "../../base/async/light-abort.ts";
 import { Status } from "../../base/status.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { Turn } from "../connection/turn.ts";
@@ -64,7 +65,7 @@ export class UpdateBatch implements Place {
   readonly #dependencies: UpdateBatchDependencies;
   readonly #calls = new Set<UpdateCall>();
   /** Cancels the requests of the round in progress. */
-  #round = new AbortController();
+  #round = new LightAbortController();
   /** The waiting calls whose changes the round is writing. */
   #writing: { readonly calls: Set<UpdateCall>; copies: number } | undefined;
   #conflicts = 0;
@@ -107,7 +108,7 @@ export class UpdateBatch implements Place {
     if (!order.isReady(this.turn)) await this.#waitForTurn();
     else if (guess) known = { found: guess, revision: 0, covered: new Set() };
     while (this.#calls.size > 0) {
-      if (this.#round.signal.aborted) this.#round = new AbortController();
+      if (this.#round.signal.aborted) this.#round = new LightAbortController();
       const due = this.#first(maxCombined);
       let chain: UpdateChain | undefined;
       try {
@@ -243,7 +244,13 @@ export class UpdateBatch implements Place {
       const { revision, found } = await swap(steps, remaining(), writing, this.#dependencies);
       return { revision, found, idOf };
     };
-    const { revision, found, idOf } = await ttlLeases.attach(expiries, remaining, write);
+    // The write lacks the lease of a link whose value a later one has replaced.
+    const { revision, found, idOf } = await ttlLeases.attach(
+      expiries,
+      remaining,
+      write,
+      links.length > 1,
+    );
     this.#writing = undefined;
     if (!found) {
       this.#conflicts = 0;

@@ -2,6 +2,7 @@
 
 import { captureContext } from "../../base/async/call-context.ts";
 import { latin1 } from "../../base/bytes.ts";
+import type { TransientMap } from "../../base/collections/transient.ts";
 import { insteadOf, Kind, withoutNullish } from "../../base/options/option-rules.ts";
 import { ttlKind } from "../../base/options/ttl.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
@@ -71,7 +72,7 @@ export interface UpdateResult<Current> {
 /** The state that all namespaces of a client share. */
 export interface KvDependencies extends TxnDependencies {
   /** The latest batch of each list of keys that has unfinished updates. */
-  readonly updateBatches: Map<string, UpdateBatch>;
+  readonly updateBatches: TransientMap<string, UpdateBatch>;
 }
 
 const { signal, timeoutMs, deadline, token } = callKinds;
@@ -109,7 +110,7 @@ export async function updateKeys(
   const prefix = latin1(keyspace.prefix);
   // No key contains the separator, because it is not a latin1 character.
   const names = keys.map((key) => prefix + latin1(key)).join("\u0100");
-  const name = `${JSON.stringify(token)} ${prefix.length} ${names}`;
+  const name = `${token === undefined ? "" : JSON.stringify(token)} ${prefix.length} ${names}`;
   const owner = isShared ? prefix : names;
   const expiryOf = (ttlMs: number | undefined) =>
     ttlMs ? { ttlMs, owner, isShared, key: keyspace.key(keys[0] ?? toBytes("")) } : undefined;

@@ -107,10 +107,10 @@ export function preparePut(key: Bytes, value: Bytes, options: PutOptions) {
  * would make the key permanent.
  */
 function leaseId(lease: PutOptions["lease"] = 0n): bigint {
-  // `false` results from `isTemporary && lease`, and etcd uses 0 for "no lease".
-  if ([false, 0, "0"].includes(lease as never)) return 0n;
   const id = typeof lease === "bigint" ? lease : lease?.id;
   if (typeof id === "bigint") return id;
+  // `false` results from `isTemporary && lease`, and etcd uses 0 for "no lease".
+  if ([false, 0, "0"].includes(lease as never)) return 0n;
   const text = `Cannot attach a key to ${typeName(lease)}: pass a lease, or its id as a bigint`;
   throw invalidArgument(text);
 }

@@ -1,5 +1,6 @@
 // Builds a client on a fake transport, for tests.
 
+import { TransientMap } from "../../base/collections/transient.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { Caller, type CallerOptions } from "../connection/caller.ts";
 import { TokenSource } from "../connection/credentials.ts";
@@ -38,7 +39,7 @@ export function testClient(
   const client = new KeyspaceClient(new Keyspace(options.namespace), {
     caller,
     ttlLeases: new TtlLeases(caller),
-    updateBatches: new Map(),
+    updateBatches: new TransientMap(),
     origins: new Origins(),
     multiplexer,
     leases,

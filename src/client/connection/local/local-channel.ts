@@ -12,6 +12,7 @@
 //   are open, a delayed answer therefore ends the slice.
 
 import { inRootContext } from "../../../base/async/call-context.ts";
+import { TransientSet } from "../../../base/collections/transient.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { tooManyPending } from "../../../rpc/grpc/client/connections.ts";
 import type { StartCall } from "../../../rpc/grpc/client-types.ts";
@@ -51,7 +52,7 @@ export class LocalChannel implements LocalCallOwner {
   /** The calls that have something to pass to the member. */
   #due: LocalClientCall[] = [];
   /** The calls that the member is serving, and those that wait behind its limit of streams. */
-  readonly #open = new Set<LocalClientCall>();
+  readonly #open = new TransientSet<LocalClientCall>();
   readonly #waiting = new Set<LocalClientCall>();
   #isScheduled = false;
   /** Undefined until the first batch of a turn. */
@@ -88,7 +89,8 @@ export class LocalChannel implements LocalCallOwner {
     this.#isClosed = true;
     await resolved;
     this.connection.close();
-    for (const call of [...this.#open, ...this.#waiting, ...this.#due]) call.abort(channelClosing);
+    for (const call of [...this.#open.values(), ...this.#waiting, ...this.#due])
+      call.abort(channelClosing);
     while (this.#due.length > 0) inRootContext(this.#runBatch);
   }
 
@@ -167,7 +169,7 @@ export class LocalChannel implements LocalCallOwner {
   }
 
   /** Only a call that is not answered at once needs a timer and a listener on its signal. */
-  #hold(call: LocalClientCall, calls: Set<LocalClientCall>): void {
+  #hold(call: LocalClientCall, calls: { add(call: LocalClientCall): void }): void {
     calls.add(call);
     call.watchLimits(this.#clock.now());
   }

@@ -108,10 +108,12 @@ function timedHeaders(common: MethodHeaders, timeout: string): HeaderList | Prep
   const known = common.timed.get(timeout);
   if (known !== undefined) return known;
   const list = common.plain.list.concat("grpc-timeout", timeout);
-  if (timeout !== common.lastTimeout || common.timed.size >= maxTimeouts) {
+  if (timeout !== common.lastTimeout) {
     common.lastTimeout = timeout;
     return list;
   }
+  // The first calls of a process are slow, so their timeouts are not those of the later ones.
+  if (common.timed.size >= maxTimeouts) common.timed.clear();
   const prepared = prepareHeaders(list);
   common.timed.set(timeout, prepared);
   return prepared;
