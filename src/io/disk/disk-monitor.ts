@@ -110,11 +110,16 @@ export class DiskMonitor {
     path: string,
     result: Promise<Result>,
     allowanceMs = 0,
+    onSuccess?: () => void,
   ): Promise<Result> {
     const operation = { name, path, stallMs: -allowanceMs, countedMs: this.#clock.now() };
     const end = () => this.#inFlight.delete(operation);
     this.#inFlight.add(operation);
-    result.then(end, end);
+    const succeed = () => {
+      end();
+      onSuccess?.();
+    };
+    result.then(succeed, end);
     this.#schedule();
     return result;
   }

@@ -50,11 +50,11 @@ function monitoredFile(
     write(source, start, end, position, mayBlock) {
       const write = () => file.write(source, start, end, position, mayBlock);
       const allowanceMs = (end - start) / bytesPerMs;
-      const written = mayBlock
-        ? monitor.trackBlocking("a write", path, write, allowanceMs)
-        : monitor.track("a write", path, write(), allowanceMs);
-      if (isDurable) written.then(monitor.onSynced, ignore);
-      else unsyncedBytes += end - start;
+      const onSuccess = isDurable ? monitor.onSynced : undefined;
+      if (!isDurable) unsyncedBytes += end - start;
+      if (!mayBlock) return monitor.track("a write", path, write(), allowanceMs, onSuccess);
+      const written = monitor.trackBlocking("a write", path, write, allowanceMs);
+      written.then(onSuccess, ignore);
       return written;
     },
     datasync() {

@@ -326,17 +326,16 @@ export class Wal {
    */
   #enqueue(work: () => Promise<void> | undefined): Promise<void> {
     assert(!this.#closed || this.#failure !== undefined, "cannot write to a closed WAL");
-    const run = async () => {
-      try {
-        if (this.#failure !== undefined) throw this.#failure;
-        await work();
-      } finally {
-        this.#pendingCalls--;
-      }
-    };
+    const run = () => (this.#failure ? Promise.reject(this.#failure) : (work() ?? resolved));
     this.#lastCall = this.#pendingCalls++ === 0 ? run() : this.#lastCall.then(run, run);
+    // This reaction comes first, so the caller's next call finds the WAL idle.
+    this.#lastCall.then(this.#onCallEnded, this.#onCallEnded);
     return this.#lastCall;
   }
+
+  readonly #onCallEnded = (): void => {
+    this.#pendingCalls--;
+  };
 
   async #write(batch: Batch): Promise<void> {
     const { entries = [], snapshot, isAtomic = false } = batch;
