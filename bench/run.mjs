@@ -39,7 +39,7 @@ const extraSections = readdirSync(join(root, "bench/sections"))
   .map((file) => basename(file, ".mjs"))
   .filter((name) => !defaultSections.includes(name));
 /** Benchmarks that are separate programs with their own options. */
-const programs = ["deploy", "large", "rpc", "start"];
+const programs = ["counts", "deploy", "large", "rpc", "start"];
 const cache = join(root, "bench/.cache");
 const usage = `Usage: npm run bench -- [SECTION...] [OPTION...]
        npm run bench -- commit REVISION [SECTION...] [OPTION...]   compare with a commit, not etcd
