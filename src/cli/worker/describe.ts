@@ -211,9 +211,10 @@ function portsText({ ports = {}, host }: InstanceView): string {
     .join(" ");
 }
 
-function phaseOf({ phase, ready, isDone }: InstanceView, colors: Colors): string {
+function phaseOf({ phase, ready, isDone, suspicion }: InstanceView, colors: Colors): string {
   if (isDone) return colors.green("done");
   if (ready) return colors.green("ready");
+  if (suspicion) return colors.red("failing");
   return phase === "failed" || phase === "lost" ? colors.red(phase) : colors.yellow(phase);
 }
 

@@ -285,7 +285,8 @@ function printStateChanges(
     const { id, phase, ready, agent, pid, message } = instance;
     if (phase === "waiting" || phase === "placed") continue;
     if (phase === "starting" && pid === undefined && !instance.isBlocked) continue;
-    const state = ready ? "ready" : instance.isDone ? "done" : phase;
+    const unready = instance.suspicion ? "failing" : instance.isDone ? "done" : phase;
+    const state = ready ? "ready" : unready;
     const key = stateOf(instance);
     if (shown.get(id) === key) continue;
     shown.set(id, key);

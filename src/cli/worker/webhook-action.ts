@@ -16,6 +16,7 @@ import { withOperator } from "./scheduler-run.ts";
 export interface WebhookFlags {
   readonly off?: boolean;
   readonly test?: boolean;
+  readonly resolved?: boolean;
 }
 
 export async function webhook(
@@ -27,6 +28,8 @@ export async function webhook(
   if (flags.off && (url !== undefined || flags.test)) {
     throw new UsageError("--off cannot be combined with a URL or --test");
   }
+  if (flags.off && flags.resolved !== undefined)
+    throw new UsageError("--off cannot be combined with --resolved or --no-resolved");
   await withOperator(run, async (author) => {
     if (flags.off) {
       await removeWebhook(author);
@@ -34,8 +37,10 @@ export async function webhook(
         ? run.printJson({ removed: true })
         : run.printText("The webhook was removed.");
     }
-    if (url !== undefined)
-      await setWebhook(author, check(webhookRequestSchema, { url }, "The webhook").url);
+    if (url !== undefined || flags.resolved !== undefined) {
+      const request = url === undefined ? url : check(webhookRequestSchema, { url }, "The webhook");
+      await setWebhook(author, request?.url, flags.resolved);
+    }
     if (flags.test) await testWebhook(author);
     const view = await readWebhook(author.store);
     if (run.isJson) return run.printJson(view);
@@ -44,6 +49,10 @@ export async function webhook(
       `Alerts go to ${origin}, set ${age(changedAt, Date.now())} ago by ${changedBy}.`,
       `${delivered} delivered, ${pending} pending, ${dropped} dropped.`,
       lastError && `The last attempt failed: ${lastError}.`,
+      view.omitsResolved &&
+        run.cli.spell(
+          "Only failures are sent. `portal worker webhook --resolved` also sends their ends, with the kind `resolved`.",
+        ),
       flags.test &&
         run.cli.spell("A test alert was queued. `portal worker webhook` shows the result."),
     ];

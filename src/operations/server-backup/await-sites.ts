@@ -138,7 +138,7 @@ async function examine(
   const states = [...(cluster.workers.get(name)?.slots.values() ?? [])].map((it) => it.state);
   const healthyMs = Math.min(spec.update.healthyMs, maxHealthyMs);
   const isNew = states.some((it) => it?.ready && now.ms - (it.readySince ?? 0) < healthyMs);
-  if (placed.length === 0 || placed.some(({ ready }) => !ready) || isNew) {
+  if (placed.length === 0 || placed.some((it) => !it.ready && !it.suspicion) || isNew) {
     const output = (view.lastWords?.lines ?? []).slice(-5).map((line) => `| ${line}`);
     const causes = [...whyReasons(cluster, view, now).slice(0, 5), ...output];
     const owner = spec.dataOf ?? name;

@@ -22,7 +22,7 @@ import { startEventPruner } from "./event-pruner.ts";
 import { observeMember } from "./plan/lost-agents.ts";
 import { type Plan, plan } from "./plan/plan.ts";
 import type { Now } from "./plan/plan-builder.ts";
-import { ClusterState, clusterStatePrefixes } from "./state/cluster-state.ts";
+import { ClusterState, plannerPrefixes } from "./state/cluster-state.ts";
 
 export interface PlannerLoopOptions {
   /** The candidate's name in its election key, such as "agent one". */
@@ -127,7 +127,7 @@ export class PlannerLoop {
     const cluster = new ClusterState();
     const view = new LiveView(
       {
-        prefixes: [...clusterStatePrefixes, ...alertPrefixes],
+        prefixes: [...plannerPrefixes, ...alertPrefixes],
         onChange: (changes) => {
           if (cluster.apply(changes, clock.now())) this.#requestPlan();
           if (changes.some(({ entry }) => alertPrefixes.some((it) => entry.key.startsWith(it)))) {
@@ -174,8 +174,9 @@ export class PlannerLoop {
       this.#needsPlan = false;
       const wallMs = clock.wallNow();
       const anonymousSinceMs = needsAuthStatus ? this.#anonymousAccess.sinceMs : undefined;
-      const alertsSince = session.alerts.sinceRevision;
-      const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs, member, alertsSince });
+      const { sinceRevision: alertsSince, sendsResolved } = session.alerts;
+      const webhook = { alertsSince, sendsResolved };
+      const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs, member, ...webhook });
       const tookMs = clock.now() - startedMs;
       if (next.needsAuthStatus && !needsAuthStatus) this.#needsPlan = true;
       needsAuthStatus = next.needsAuthStatus;

@@ -420,6 +420,8 @@ function webhookCommand(cli: Cli, group: Command): void {
     load: async () => (await import("../../worker/webhook-action.ts")).webhook,
   })
     .option("--test", "queue a test alert")
+    .option("--resolved", "also send the end of each alert, which is the default for a new URL")
+    .option("--no-resolved", "send only failures")
     .option("--off", "remove the webhook and discard its queued alerts");
 }
 

@@ -41,10 +41,12 @@ const agentTones: Readonly<Record<AgentView["state"], Tone>> = {
 export const statusTone = (status: WorkerStatus): Tone => statusTones[status] ?? "quiet";
 export const agentTone = (state: AgentView["state"]): Tone => agentTones[state] ?? "quiet";
 
-export function phaseTone({ phase, ready }: InstanceView): Tone {
+export function phaseTone({ phase, ready, suspicion }: InstanceView): Tone {
+  if (suspicion) return "bad";
   return phase === "running" && !ready ? "busy" : (phaseTones[phase] ?? "quiet");
 }
 
-export function phaseLabel({ phase, ready }: InstanceView): string {
+export function phaseLabel({ phase, ready, suspicion }: InstanceView): string {
+  if (suspicion) return "failing";
   return phase === "running" ? (ready ? "ready" : "not ready") : phase;
 }

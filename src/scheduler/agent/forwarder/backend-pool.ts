@@ -14,6 +14,7 @@ import { formatAddress, type HostPort } from "../../../base/text/address.ts";
 import type { Connection, Network } from "../../../io/net/network.ts";
 import type { TunnelClient } from "../../../io/net/tunnel.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
+import { type ListenerRecord, maxFailingReported } from "../../shared/model/endpoint-records.ts";
 import type { MachineProbe } from "./machine-probe.ts";
 import { ServerTraits } from "./server-traits.ts";
 import type { SpoolSpace } from "./spool.ts";
@@ -26,8 +27,8 @@ export interface BackendPoolDependencies {
   readonly space: SpoolSpace;
   readonly tunnels: TunnelClient;
   readonly probe: MachineProbe;
-  /** Called when a withdrawn instance has lost its last connection. */
-  readonly onDrained: () => void;
+  /** Called when `busy` has shrunk, or `failing` has changed. */
+  readonly onChange: () => void;
 }
 
 /** Where and how the pool connects to an instance. */
@@ -127,6 +128,7 @@ export class BackendPool {
   readonly #ready = new Map<string, Backend>();
   readonly #withdrawn = new Set<Backend>();
   readonly #added = new Wakeup();
+  readonly #served = { count: 0 };
   #turn = 0;
   #asking: Promise<void> | undefined;
 
@@ -138,6 +140,14 @@ export class BackendPool {
   /** The ids of the withdrawn instances that still have connections. */
   get busy(): string[] {
     return [...this.#withdrawn].map(({ id }) => id);
+  }
+
+  /** See `ListenerRecord.failing`. */
+  get failing(): ListenerRecord["failing"] {
+    const all = [...this.#ready.values()].flatMap(({ id, health: { verdict } }) =>
+      verdict ? { id, ...verdict } : [],
+    );
+    return all.length > 0 ? all.slice(0, maxFailingReported) : undefined;
   }
 
   hasReady(generation: number): boolean {
@@ -181,7 +191,7 @@ export class BackendPool {
     if (address) {
       const unused = { isWithdrawn: false, failures: 0, suspectUntilMs: 0, lastTurn: 0 };
       const seen = {
-        health: new TrafficHealth(this.#dependencies.clock),
+        health: new TrafficHealth({ ...this.#dependencies, served: this.#served }),
         traits: new ServerTraits(),
       };
       this.#ready.set(id, { ...instance, address, ...seen, links: new Set(), idle: [], ...unused });
@@ -261,7 +271,7 @@ export class BackendPool {
 
   #forgetIfDrained(backend: Backend): void {
     if (backend.links.size > 0 || backend.isLingering) return;
-    if (this.#withdrawn.delete(backend)) this.#dependencies.onDrained();
+    if (this.#withdrawn.delete(backend)) this.#dependencies.onChange();
   }
 
   #pick({ avoid, rank }: ConnectOptions, tried?: ReadonlySet<Backend>): Backend | undefined {

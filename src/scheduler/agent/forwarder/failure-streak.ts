@@ -5,6 +5,8 @@
 const minFailures = 5;
 /** Failures that are further apart than this do not belong to one streak. */
 const maxGapMs = 60_000;
+/** Silence is not a recovery, but a machine that gets no more requests must not report one outage forever. */
+export const maxSilenceMs = 3_600_000;
 
 export class FailureStreak {
   #failures = 0;

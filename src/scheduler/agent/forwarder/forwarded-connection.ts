@@ -413,7 +413,8 @@ export class ForwardedConnection {
   #onInstanceGone(how: "end" | "close" | "lost" | Error): void {
     if (!this.#upstream) return;
     if (this.#mayRepeat && this.#isRepeatable && !this.#site?.probe) {
-      if (this.#trace) this.#upstream.instance.health.note("failed", this.#trace.target);
+      const { health } = this.#upstream.instance;
+      if (this.#trace) health.noteFailed(this.#trace.target, failures.noResponse.cause);
       this.#repeat(this.#upstream.instance);
     } else if (how === "lost") {
       // A response that has begun may still complete.

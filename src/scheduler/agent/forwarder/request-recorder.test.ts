@@ -185,6 +185,44 @@ test("a visitor leaves an instance that fails every request, unless it is the la
   expect(await door.ask()).toBe("a");
 });
 
+test("a failing instance is reported until it serves, and confirmed once it fails beside another", async () => {
+  const door = await Forwarding.open("site port");
+  let status = 500;
+  await door.add("a", (_, reply) => reply.writeHead(status).end("a"));
+  await door.add("b");
+  await visit(door, 10, "/");
+  expect(door.report?.failing).toBeUndefined();
+  await visit(door, 28, "/");
+  const verdict = { id: "a", cause: "the app responded with status 500" };
+  expect(door.report?.failing).toEqual([{ ...verdict, isConfirmed: false }]);
+  await visit(door, 5, "/");
+  expect(door.report?.failing).toEqual([{ ...verdict, isConfirmed: true }]);
+  status = 200;
+  await visit(door, 32, "/");
+  expect(door.report?.failing).toBeUndefined();
+});
+
+test("an outage that all instances share confirms no verdict", async () => {
+  const door = await Forwarding.open("site port");
+  for (const id of ["a", "b"]) await door.add(id, statusFromPath);
+  await visit(door, 50, "/500", "/500", "/503");
+  await visit(door, 5, "/200");
+  expect(door.report?.failing).toMatchObject([{ isConfirmed: false }]);
+  await visit(door, 30, "/200");
+  expect(door.report?.failing).toBeUndefined();
+});
+
+test.each(["its process", "an hour without requests"])("a verdict ends with %s", async (end) => {
+  const door = await Forwarding.open("site port");
+  const { set } = await door.add("a", (_, reply) => reply.writeHead(500).end());
+  await visit(door, 11, "/");
+  door.clock.advance(3_000_000);
+  expect(door.report?.failing).toHaveLength(1);
+  if (end === "its process") for (const state of ["unready", "ready"] as const) set(state);
+  else door.clock.advance(600_000);
+  expect(door.report?.failing).toBeUndefined();
+});
+
 test("a suspect instance gets requests only if it is the last one", async () => {
   const door = await Forwarding.open("site port");
   const { server } = await door.add("a");

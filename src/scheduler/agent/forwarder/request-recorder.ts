@@ -10,7 +10,7 @@ import {
   maxReportedRequests,
   type RequestReport,
 } from "../../shared/model/request-reports.ts";
-import { FailureStreak } from "./failure-streak.ts";
+import { FailureStreak, maxSilenceMs } from "./failure-streak.ts";
 import type { Head } from "./message-reader.ts";
 import { RequestTrace } from "./request-trace.ts";
 
@@ -21,8 +21,6 @@ export interface RequestRecorderDependencies {
 }
 
 const minOutageMs = 30_000;
-/** Silence is not a recovery, but a machine that gets no more requests must not report one outage forever. */
-const maxSilenceMs = 3_600_000;
 
 export class RequestRecorder {
   /** See `ListenerRecord.outage`. */

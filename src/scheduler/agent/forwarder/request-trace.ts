@@ -77,7 +77,8 @@ export class RequestTrace {
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    if (this.verdict) this.instance?.health.note(this.verdict, this.target);
+    if (this.verdict === "served") this.instance?.health.noteServed();
+    if (this.verdict === "failed") this.instance?.health.noteFailed(this.target, this.cause ?? "");
     this.#onEnd(this);
   }
 

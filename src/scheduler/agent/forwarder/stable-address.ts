@@ -39,7 +39,7 @@ export interface StableAddressOptions {
   readonly machine: string;
 }
 
-export interface StableAddressDependencies extends Omit<BackendPoolDependencies, "onDrained"> {
+export interface StableAddressDependencies extends BackendPoolDependencies {
   readonly network: Network;
   /** Called when `report` may have changed. */
   readonly onChange: () => void;
@@ -90,9 +90,8 @@ export class StableAddress {
     this.#sessions = new StickySessions(options.worker, dependencies.clock);
     if (options.worker !== issuerWorker)
       this.recorder = new RequestRecorder(options.worker, dependencies);
-    const onDrained = dependencies.onChange;
-    this.#pool = new BackendPool(options.worker, { ...dependencies, onDrained });
-    this.#copies = new BackendPool(options.worker, { ...dependencies, onDrained });
+    this.#pool = new BackendPool(options.worker, dependencies);
+    this.#copies = new BackendPool(options.worker, dependencies);
   }
 
   /** Whether there are no instances, listeners or connections left. */
@@ -108,7 +107,8 @@ export class StableAddress {
       .map(([address, { error }]) => ({ address, error }));
     const { machine } = this.#options;
     const outage = this.recorder?.outage;
-    return { machine, addresses, revision: this.#revision, busy: this.#pool.busy, outage };
+    const { busy, failing } = this.#pool;
+    return { machine, addresses, revision: this.#revision, busy, outage, failing };
   }
 
   /** Applies the new record of an instance, or its deletion. */

@@ -96,8 +96,9 @@ export const instanceViewSchema = z
       isDone: true,
       lacksResources: true,
       isBlocked: true,
-      suspicion: true,
     }).shape,
+    /** Why an instance that passes its checks does not count as ready: it is frozen, or fails its requests. */
+    suspicion: z.string().optional(),
     /** Progress that the worker has reported, from 0 to 1. */
     progress: z.number().optional(),
     /**

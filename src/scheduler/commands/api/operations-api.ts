@@ -115,16 +115,24 @@ export const webhookRequestSchema = z
       .url({ protocol: /^https?$/, error: "must be an http or https URL" })
       .max(4096)
       .describe("The HTTP or HTTPS URL to which each alert is posted."),
+    resolved: z
+      .boolean()
+      .optional()
+      .describe(
+        "Whether the end of each alert is posted too. By default, a new URL gets those, and the present one keeps its choice.",
+      ),
   })
   .meta({ id: "WebhookRequest" });
 
 export const webhookViewSchema = webhookRecordSchema
-  .omit({ url: true })
+  .omit({ url: true, sendsResolved: true })
   .extend({
     /** The URL's scheme, host and port. The remainder may be a secret. */
     origin: z.string(),
     /** Number of alerts that wait for delivery. */
     pending: z.number().int(),
+    /** Present if the webhook gets no `resolved` alerts. */
+    omitsResolved: z.boolean().optional(),
   })
   .meta({ id: "Webhook" });
 

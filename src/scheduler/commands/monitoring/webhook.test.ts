@@ -140,6 +140,26 @@ describe("the sender", () => {
     });
   });
 
+  test.each([
+    ["a new webhook", true],
+    ["the webhook of an earlier release, even if it is set again", false],
+  ])("sends the end of an alert to %s: %s", async (_, isSent) => {
+    const { world, clock, sent, startPlanner, status } = await open(() => undefined);
+    if (!isSent) world.put(keys.webhook, { url, changedAt: 0, changedBy: "anna" });
+    await setWebhook(world.author, url);
+    world.put(keys.access("a"), { user: "user ops" });
+    startPlanner();
+    await clock.until(() => sent.length > 0);
+    world.agent("a");
+    await clock.advance(2_000);
+    const resolves = { id: sent[0]?.id, kind: "agent-lost" };
+    const end = { kind: "resolved", agent: "a", text: "Resolved: agent a has returned", resolves };
+    expect(sent.slice(1)).toMatchObject(isSent ? [end] : []);
+    expect((await status()).omitsResolved).toBe(isSent ? undefined : true);
+    await setWebhook(world.author, undefined, !isSent);
+    expect((await status()).omitsResolved).toBe(isSent ? true : undefined);
+  });
+
   test("limits the attempts however often the planner changes", async () => {
     const { world, clock, sent, startPlanner, status } = await open(() => ({ message: "down" }));
     await testWebhook(world.author);

@@ -15,9 +15,23 @@ import { recordOf } from "../../shared/store/record.ts";
 import { type Entry, putJson, type Store } from "../../shared/store/store.ts";
 import type { WebhookView } from "../api/operations-api.ts";
 
-/** Sets the URL and resets the counters. Alerts that are still queued go to the new URL. */
-export async function setWebhook({ store, by, now, events }: Author, url: string): Promise<void> {
-  const record: WebhookRecord = { url, changedAt: now(), changedBy: by, delivered: 0, dropped: 0 };
+/**
+ * Sets the URL and resets the counters. Alerts that are still queued go to the new URL. Without
+ * `resolved`, a new URL gets `resolved` alerts, and the present one keeps its choice. Without `url`,
+ * the present one stays.
+ */
+export async function setWebhook(
+  { store, by, now, events }: Author,
+  newUrl: string | undefined,
+  resolved?: boolean,
+): Promise<void> {
+  const [entry] = (await store.readKeys([keys.webhook])).entries;
+  const before = entry && recordOf(webhookRecordSchema, entry);
+  const url = newUrl ?? before?.url;
+  if (url === undefined) throw noWebhook();
+  const sendsResolved = resolved ?? (url !== before?.url || before.sendsResolved === true);
+  const change = { changedAt: now(), changedBy: by, delivered: 0, dropped: 0 };
+  const record: WebhookRecord = { url, sendsResolved, ...change };
   await store.commit([], [putJson(keys.webhook, record)]);
   const message = `the webhook was set to ${new URL(url).origin} by ${by}`;
   await events.write([{ kind: "change", message }]);
@@ -53,9 +67,14 @@ export function webhookView(entries: readonly Entry[]): WebhookView | undefined 
   const entry = entries.find(({ key }) => key === keys.webhook);
   const record = entry && recordOf(webhookRecordSchema, entry);
   if (!record) return undefined;
-  const { url, ...status } = record;
+  const { url, sendsResolved, ...status } = record;
   const pending = entries.filter(({ key }) => key.startsWith(prefixes.alerts)).length;
-  return { origin: new URL(url).origin, ...status, pending };
+  return {
+    origin: new URL(url).origin,
+    ...status,
+    pending,
+    ...(!sendsResolved && { omitsResolved: true }),
+  };
 }
 
 function noWebhook(): ControlError {

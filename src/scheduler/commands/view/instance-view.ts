@@ -1,6 +1,7 @@
 // Builds the API view of an instance from its agent's report, or explains why there is no report.
 
 import type { Exit } from "../../planner/plan/exits.ts";
+import { suspicionOf } from "../../planner/plan/failing-instances.ts";
 import { type Allocation, agentOf, type ClusterState } from "../../planner/state/cluster-state.ts";
 import { describeMissingData } from "../../shared/model/kept-data.ts";
 import { instanceId } from "../../shared/model/names.ts";
@@ -14,7 +15,10 @@ export function instanceView(cluster: ClusterState, allocation: Allocation): Ins
   // The state from a previous agent can linger briefly, so check that the report is from the slot's
   // owner.
   if (state?.agent === agent && !isLost) {
-    return { ...base, ...state, worker, slot, message: state.suspicion ?? state.message };
+    const view = { ...base, ...state, worker, slot };
+    const suspicion = suspicionOf(cluster, allocation)?.text;
+    if (suspicion === undefined) return view;
+    return { ...view, ready: false, readySince: undefined, suspicion, message: suspicion };
   }
   const advice = isLost ? adviceForLost(cluster, agent) : undefined;
   const owner = cluster.workers.get(worker)?.written?.value.spec.dataOf ?? worker;

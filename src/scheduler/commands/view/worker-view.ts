@@ -212,7 +212,7 @@ function statusOf(
     current.filter(({ ready, isDone }) => ready || (isDone && spec.kind === "service")).length >=
     wanted;
   if (view.addresses?.some(({ state }) => state === "failed")) return "degraded";
-  if (instances.some((it) => it.ready && (it.isBlocked || it.suspicion))) return "degraded";
+  if (instances.some((it) => (it.ready && it.isBlocked) || it.suspicion)) return "degraded";
   if (describeSiteOutage(cluster, worker)) return "degraded";
   if (isComplete && instances.length === wanted && current.length === wanted) {
     return view.ready > 0 ? "running" : "done";
@@ -313,8 +313,8 @@ function withReason(what: string, why: string): string {
 }
 
 /** Whether the instance's message is included in its worker's `problems`. */
-export function hasProblem({ phase, ready, isBlocked, suspicion }: InstanceView): boolean {
-  if (phase === "running") return !ready || isBlocked === true || suspicion !== undefined;
+export function hasProblem({ phase, ready, isBlocked }: InstanceView): boolean {
+  if (phase === "running") return !ready || isBlocked === true;
   if (phase === "starting") return isBlocked === true;
   return phase === "failed" || phase === "backoff" || phase === "lost";
 }

@@ -69,6 +69,10 @@ export class WebhookSender {
     return this.#webhook?.entry.createRevision;
   }
 
+  get sendsResolved(): boolean {
+    return this.#webhook?.value.sendsResolved === true;
+  }
+
   /** Call this after a key under `alertPrefixes` has changed. */
   wake(): void {
     this.#wakeup.set();

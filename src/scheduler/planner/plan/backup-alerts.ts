@@ -34,7 +34,10 @@ export function alertBackupProblems(builder: PlanBuilder): void {
     const marked = putJson(key, { ...jsonOf(found.entry), [flag]: true });
     builder.addAction({
       conditions: [unchangedEntry(found.entry)],
-      changes: [marked, ...builder.alert({ kind, agent, message })],
+      changes: [
+        marked,
+        ...builder.alert({ kind, agent, message }, problem ? kind : "backup-damaged"),
+      ],
       event: { kind, agent, message },
     });
   }

@@ -118,7 +118,7 @@ function store(builder: PlanBuilder, { worker, order }: Allocation, exit: Exit):
       putJson(key, record),
       ...alert,
       // Rewriting the order invalidates the condition, so that a stale plan cannot repeat the alert.
-      ...alert.map(() => ({ put: order.entry.key, value: order.entry.value })),
+      ...(alert.length > 0 ? [{ put: order.entry.key, value: order.entry.value }] : []),
     ],
     event: { kind: "exit", ...report },
   });

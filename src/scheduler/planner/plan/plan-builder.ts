@@ -1,7 +1,7 @@
 // Accumulates the actions, reasons and reservations of one plan.
 
-import type { Alert, AlertRecord } from "../../shared/model/alerts.ts";
-import { keys } from "../../shared/model/keys.ts";
+import type { Alert, AlertRecord, AlertTopic, OpenAlertRecord } from "../../shared/model/alerts.ts";
+import { keys, prefixes } from "../../shared/model/keys.ts";
 import { instanceId } from "../../shared/model/names.ts";
 import type { EventRecord } from "../../shared/model/records.ts";
 import { jsonOf } from "../../shared/store/record.ts";
@@ -36,6 +36,8 @@ export interface Now {
     | undefined;
   /** The store revision since which a webhook has been set. Undefined if there is none. */
   readonly alertsSince?: number | undefined;
+  /** Whether that webhook gets `resolved` alerts. */
+  readonly sendsResolved?: boolean;
 }
 
 /** An atomic change. Its conditions make it idempotent. */
@@ -70,6 +72,8 @@ export class PlanBuilder {
   replanAtMs = Number.POSITIVE_INFINITY;
   readonly #reservations = new Map<Allocation, Reservation>();
   readonly #stopOrder: StopOrder;
+  /** The keys of the open alerts that this plan writes. */
+  readonly #opened = new Set<string>();
 
   constructor(cluster: ClusterState, now: Now) {
     this.cluster = cluster;
@@ -106,17 +110,39 @@ export class PlanBuilder {
   }
 
   /**
-   * Returns the write that queues an alert, or nothing if no webhook is set. Add it to the action
-   * that handles the cause, whose conditions then make the alert happen exactly once.
+   * Returns the writes that queue an alert and note it as open, or nothing if no webhook is set. Add
+   * them to the action that handles the cause, whose conditions then make the alert happen exactly once.
    */
-  alert(alert: Alert): Change[] {
+  alert(alert: Alert, topic: AlertTopic = alert.kind): Change[] {
     if (this.now.alertsSince === undefined) return [];
     const { kind, worker, agent, slot } = alert;
+    const { id, at, change } = this.#queue(alert, topic);
+    const key = keys.openAlert(
+      topic,
+      worker ?? agent ?? "",
+      kind === "job-failed" ? undefined : slot,
+    );
+    // Actions that write the same key cannot share a transaction, and all instances of a job may fail.
+    if (this.#opened.has(key)) return [change];
+    this.#opened.add(key);
+    const open: OpenAlertRecord = { id, at, kind, topic, worker, agent, slot };
+    return [change, putJson(key, open)];
+  }
+
+  /** Returns the write that queues the end of an alert, if the webhook gets those. */
+  resolution({ id, kind, topic, worker, agent, slot }: OpenAlertRecord, end: string): Change[] {
+    if (!this.now.sendsResolved) return [];
+    const alert = { kind: "resolved", worker, agent, slot, message: `Resolved: ${end}` };
+    return [this.#queue({ ...alert, resolves: { id, kind } }, `resolved-${topic}`).change];
+  }
+
+  #queue(alert: Omit<AlertRecord, "at" | "attempts">, label: string) {
+    const { worker, agent, slot } = alert;
     const at = Math.floor(this.now.wallMs);
     const message = alert.message.slice(0, maxAlertLength);
-    const key = keys.alert(at, [kind, worker ?? agent, slot].filter(Boolean).join("-"));
+    const key = keys.alert(at, [label, worker ?? agent, slot].filter(Boolean).join("-"));
     const record: AlertRecord = { at, ...alert, message, attempts: 0 };
-    return [putJson(key, record)];
+    return { id: key.slice(prefixes.alerts.length), at, change: putJson(key, record) };
   }
 
   /** Returns a revision record. If that is `"unknown"`, the planner reads it and plans again. */

@@ -13,6 +13,7 @@ import { alertMissingData, pinData } from "./data-pins.ts";
 import { waitsForDependency } from "./dependencies.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
+import { alertFailingInstances, suspicionOf } from "./failing-instances.ts";
 import { alertFailedResults, planJob } from "./jobs.ts";
 import { pruneAccessRecords } from "./lost-agents.ts";
 import { type PendingPlacements, placePending } from "./pending-placements.ts";
@@ -26,6 +27,7 @@ import {
   type ReplicaSet,
   replicaSetOf,
 } from "./replica-set.ts";
+import { resolveAlerts } from "./resolved-alerts.ts";
 import { planSchedule } from "./schedules.ts";
 import { planService, replaceStale } from "./services.ts";
 import { replicaSetToPlan } from "./serving.ts";
@@ -85,9 +87,11 @@ export function plan(cluster: ClusterState, now: Now): Plan {
   }
   for (const { replicaSet } of services) markProvenOrders(builder, replicaSet);
   for (const worker of cluster.workers.values()) reviewSiteOutage(builder, worker);
+  for (const { replicaSet } of services) alertFailingInstances(builder, replicaSet.worker);
   pruneAccessRecords(builder);
   alertBackupProblems(builder);
   alertMissingData(builder);
+  resolveAlerts(builder);
   const { actions, reasons, slotReasons, replanAtMs, needs, needsAuthStatus } = builder;
   return { actions, reasons, slotReasons, replanAtMs, needs: [...needs], needsAuthStatus };
 }
@@ -161,6 +165,8 @@ function instanceProblems(cluster: ClusterState, worker: WorkerState): string[] 
     if (exited.has(allocation.slot)) continue;
     const { order, state, slot } = allocation;
     if (isResponsive(allocation)) {
+      const suspicion = suspicionOf(cluster, allocation);
+      if (suspicion) lines.push(`${instanceId(worker.name, slot)} ${suspicion.text}.`);
       const address = untriedAddress(cluster, worker.record?.value, allocation);
       const line = `Agent ${order?.agent} has not opened ${address} yet. Its log has the cause.`;
       if (address !== undefined && !lines.includes(line)) lines.push(line);

@@ -238,7 +238,10 @@ function stopFailed(builder: PlanBuilder, replicaSet: ReplicaSet): void {
         message,
       });
       // A site is rescheduled without backoff, so its repeated failures would flood the webhook.
-      const isRepeated = record.spec.site && next.count > 1;
+      const isOpen = builder.cluster.openAlerts.has(
+        keys.openAlert("instance-failed", worker.name, slot),
+      );
+      const isRepeated = record.spec.site && next.count > 1 && isOpen;
       builder.stop(
         allocation,
         `it has failed on that agent${state.message && `: ${state.message}`}`,

@@ -74,7 +74,7 @@ export function describeSiteOutage(cluster: ClusterState, worker: WorkerState): 
 }
 
 /** Whether the worker is a site that has been deployed, and that its owner has not taken offline. */
-function shouldServe(cluster: ClusterState, { record, deployment }: WorkerState): boolean {
+export function shouldServe(cluster: ClusterState, { record, deployment }: WorkerState): boolean {
   if (!record?.value.spec.site || deployment?.value.goodGeneration === undefined) return false;
   const { spec, stopped } = record.value;
   const app = cluster.workers.get(spec.partOf ?? spec.name)?.record?.value;

@@ -4,7 +4,12 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
-import { type OutageRecord, outageRecordSchema } from "../../shared/model/alerts.ts";
+import {
+  type OpenAlertRecord,
+  type OutageRecord,
+  openAlertRecordSchema,
+  outageRecordSchema,
+} from "../../shared/model/alerts.ts";
 import { type BackupRecord, backupRecordSchema } from "../../shared/model/backups.ts";
 import { type ListenerRecord, listenerRecordSchema } from "../../shared/model/endpoint-records.ts";
 import { type DataRecord, dataRecordSchema } from "../../shared/model/kept-data.ts";
@@ -58,6 +63,9 @@ export const clusterStatePrefixes = [
   tokenKeys.marks,
 ] as const;
 
+/** The prefixes that the planner itself needs. Views do not depend on the open alerts. */
+export const plannerPrefixes = [...clusterStatePrefixes, prefixes.openAlerts] as const;
+
 /** A parsed record, with the store entry that it came from. */
 export interface Observed<Value> {
   readonly value: Value;
@@ -79,6 +87,8 @@ export interface Allocation {
   state?: (StateRecord & { readonly agent: string }) | undefined;
   /** Since when this process has seen the instance continuously ready. */
   readySeenMs?: number | undefined;
+  /** Since when this process has seen the agent report a suspicion. */
+  suspicionSeenMs?: number;
   /** When this process last saw an installation of the instance's code end. */
   installedSeenMs?: number;
 }
@@ -141,6 +151,8 @@ export class ClusterState {
   readonly backups = new Map<string, Observed<BackupRecord>>();
   /** Listener records by worker and agent. `seenMs` is when their addresses last changed. */
   readonly listeners = new Map<string, Map<string, Observed<ListenerRecord>>>();
+  /** The alerts that have not ended, by key. */
+  readonly openAlerts = new Map<string, Observed<OpenAlertRecord>>();
   /** The results of `dependenciesOf` by worker. A change of any worker's record clears them. */
   readonly dependencies = new Map<string, ReadonlyMap<string, string>>();
   /**
@@ -239,6 +251,7 @@ const segmentCounts: ReadonlyMap<string, number> = new Map([
   [prefixes.orders, 3],
   [prefixes.states, 3],
   [prefixes.results, 3],
+  [prefixes.openAlerts, 3],
 ]);
 
 interface KeyContext {
@@ -287,6 +300,13 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     tokenKeys.marks,
     (cluster, entry, { names: [app = ""] }) => {
       setOrDelete(cluster.marks, app, entry);
+      return true;
+    },
+  ],
+  [
+    prefixes.openAlerts,
+    (cluster, entry, { key, nowMs }) => {
+      setOrDelete(cluster.openAlerts, key, observe(openAlertRecordSchema, entry, nowMs));
       return true;
     },
   ],
@@ -418,6 +438,7 @@ function applyState(
     if (before?.isInstalling && !record.isInstalling) allocation.installedSeenMs = nowMs;
     affectsPlan ||= before?.isUnconfirmed !== record.isUnconfirmed;
     affectsPlan ||= before?.suspicion !== record.suspicion;
+    if (record.suspicion && !before?.suspicion) allocation.suspicionSeenMs = nowMs;
     // A program that cannot be started stays in backoff, so only this count shows its crash loop.
     affectsPlan ||= before?.restarts !== record.restarts;
     if (!ready) allocation.readySeenMs = undefined;
@@ -439,7 +460,8 @@ function applyListener(
   if (isSameMachine && isDeepStrictEqual(next.value.addresses, before.value.addresses)) {
     byAgent.set(agent, { ...next, seenMs: before.seenMs });
     // The progress of a drain concerns only agents.
-    return next.value.outage !== before.value.outage;
+    const { outage, failing } = before.value;
+    return next.value.outage !== outage || !isDeepStrictEqual(next.value.failing, failing);
   }
   setOrDelete(byAgent, agent, next);
   setOrDelete(cluster.listeners, worker, byAgent.size > 0 ? byAgent : undefined);

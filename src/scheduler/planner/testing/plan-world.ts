@@ -23,7 +23,7 @@ import { recordOf } from "../../shared/store/record.ts";
 import type { Store } from "../../shared/store/store.ts";
 import { MemoryStore } from "../../shared/store/testing/memory-store.ts";
 import { type Action, explain, type Plan, plan } from "../plan/plan.ts";
-import { ClusterState, clusterStatePrefixes } from "../state/cluster-state.ts";
+import { ClusterState, plannerPrefixes } from "../state/cluster-state.ts";
 
 export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInput, "run">>;
 /**
@@ -72,6 +72,7 @@ export class PlanWorld {
   readonly events: string[] = [];
   /** Setting it makes plans queue alerts, as a webhook does. */
   alertsSince: number | undefined;
+  sendsResolved = false;
   #seen = 1;
 
   /** Clients of the store need a `storeClock` whose timers fire. */
@@ -151,7 +152,8 @@ export class PlanWorld {
   }
 
   get now() {
-    return { ms: this.nowMs, wallMs: this.wallMs, alertsSince: this.alertsSince };
+    const { nowMs: ms, wallMs, alertsSince, sendsResolved } = this;
+    return { ms, wallMs, alertsSince, sendsResolved };
   }
 
   explain(name: string): string {
@@ -286,7 +288,7 @@ export class PlanWorld {
     const events = this.store.eventsAfter(this.#seen, prefixes.all);
     this.#seen = this.store.revision;
     const ours = events.filter(({ entry }) =>
-      clusterStatePrefixes.some((one) => entry.key.startsWith(one)),
+      plannerPrefixes.some((one) => entry.key.startsWith(one)),
     );
     this.cluster.apply(ours, this.nowMs);
   }

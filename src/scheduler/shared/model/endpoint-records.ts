@@ -46,6 +46,8 @@ export const placeholderRecord = {
   keys: [],
 };
 
+export const maxFailingReported = 100;
+
 /** The state of one agent's listener for the stable address of one worker. */
 export const listenerRecordSchema = z.object({
   machine: z.string(),
@@ -69,6 +71,14 @@ export const listenerRecordSchema = z.object({
   busy: z.array(z.string()),
   /** Present while all of a site's requests through this agent fail. It is the cause of one of them. */
   outage: z.string().max(1_000).optional(),
+  /**
+   * The ready instances of a site that have failed all their recent requests through this agent, by
+   * the keys of their endpoint records. forwarder/traffic-health.ts explains `isConfirmed`.
+   */
+  failing: z
+    .array(z.object({ id: z.string(), cause: z.string().max(1_000), isConfirmed: z.boolean() }))
+    .max(maxFailingReported)
+    .optional(),
 });
 
 /** `maintenance` is never stored here. See traffic/maintenance-routes.ts. */

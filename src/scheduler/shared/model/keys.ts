@@ -26,6 +26,7 @@ export const prefixes = {
   events: `${root}events/`,
   webhooks: `${root}webhooks/`,
   alerts: `${root}alerts/`,
+  openAlerts: `${root}open-alerts/`,
   logRequests: `${root}log-requests/`,
   usageRequests: `${root}usage-requests/`,
   signalRequests: `${root}signal-requests/`,
@@ -109,6 +110,9 @@ export const keys = {
   /** `unique` distinguishes alerts within one millisecond. */
   alert: (at: number, unique: string) =>
     `${prefixes.alerts}${String(at).padStart(14, "0")}-${unique}`,
+  /** `subject` is a worker or an agent. Only the alerts of a service's instances have a slot. */
+  openAlert: (topic: string, subject: string, slot = "all") =>
+    `${prefixes.openAlerts}${topic}/${subject}/${slot}`,
   logRequest: (agent: string, id: string) => `${prefixes.logRequests}${agent}/${id}`,
   tail: (worker: string, slot: string, agent: string) =>
     `${prefixes.tails}${worker}/${slot}/${agent}`,

@@ -8,7 +8,12 @@ import {
   signalRequestSchema,
   usageRequestSchema,
 } from "./agent-requests.ts";
-import { alertRecordSchema, outageRecordSchema, webhookRecordSchema } from "./alerts.ts";
+import {
+  alertRecordSchema,
+  openAlertRecordSchema,
+  outageRecordSchema,
+  webhookRecordSchema,
+} from "./alerts.ts";
 import { artifactRecordSchema } from "./artifact.ts";
 import { backupRecordSchema } from "./backups.ts";
 import { consoleRequestSchema } from "./console.ts";
@@ -57,6 +62,7 @@ export const recordSchemas = {
   events: eventRecordSchema,
   webhooks: webhookRecordSchema,
   alerts: alertRecordSchema,
+  openAlerts: openAlertRecordSchema,
   logRequests: logRequestSchema,
   usageRequests: usageRequestSchema,
   signalRequests: signalRequestSchema,

@@ -40,7 +40,7 @@ export function alertRoutes({ route, now }: RouteContext): void {
     body: webhookRequestSchema,
     response: replies(webhookViewSchema),
     handle: async (caller, request) => {
-      await setWebhook(caller, request.body.url);
+      await setWebhook(caller, request.body.url, request.body.resolved);
       return readWebhook(caller.store);
     },
   });
