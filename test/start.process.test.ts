@@ -1,9 +1,10 @@
 // Tests `npm start`, which starts and stops a member, the dashboard and an agent together.
 
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdtempSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
-import { createServer } from "node:net";
+import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -65,12 +66,12 @@ async function start(name: string) {
 }
 
 /** Starts a worker that runs `script`, and returns the PIDs of its instances. */
-async function runWorker(url: string, script: string, count: number) {
+async function runWorker(url: string, script: string, count: number, settings = {}) {
   const run = { command: [process.execPath, "-e", `${script}; setInterval(() => {}, 1000)`] };
   const created = await fetch(`${url}/manage/create`, {
     method: "POST",
     headers: { "content-type": "application/json" },
-    body: JSON.stringify({ taskName: "demo", count, run }),
+    body: JSON.stringify({ taskName: "demo", count, run, ...settings }),
   });
   expect(created.status).toBe(201);
   const getWorker = async () =>
@@ -107,22 +108,27 @@ test("npm start runs workers, serves the dashboard and stops everything on SIGIN
   expect(output()).not.toContain("may still be running");
 });
 
-test("npm start warns of remaining workers if a second signal ends their shutdown", async () => {
+test("a second signal kills a web process that does not stop, and closes its address", async () => {
   const { started, ended, url, output } = await start("hurried");
-  const [ready, stopping] = [join(folder, "ready"), join(folder, "stopping")];
-  const touch = (path: string) => `fs.writeFileSync(${JSON.stringify(path)}, "")`;
+  const [port, stopping] = [await freePort(), join(folder, "stopping")];
   const pids = await runWorker(
     url,
-    `process.on("SIGTERM", () => ${touch(stopping)}); ${touch(ready)}`,
+    `process.on("SIGTERM", () => fs.writeFileSync(${JSON.stringify(stopping)}, ""));
+    http.createServer((_, reply) => reply.end()).listen(process.env.PORT)`,
     1,
+    { expose: { port }, update: { order: "start-first" }, stop: { timeoutMs: 600_000 } },
   );
   onTestFinished(() => {
     for (const pid of pids) if (pid > 0 && isAlive(pid)) process.kill(pid, "SIGKILL");
   });
-  await expect.poll(() => existsSync(ready)).toBe(true);
+  await vi.waitFor(() => fetch(`http://127.0.0.1:${port}/`), patience);
   started.kill("SIGINT");
   await expect.poll(() => existsSync(stopping)).toBe(true);
   started.kill("SIGINT");
-  await ended;
-  expect(output()).toContain("some workers may still be running");
+  expect(await ended).toBe(0);
+  await expect(once(connect(port, "127.0.0.1"), "connect")).rejects.toThrow("ECONNREFUSED");
+  // An orphan remains a zombie until its new parent reaps it.
+  await expect.poll(() => pids.map(isAlive)).toEqual([false]);
+  expect(output()).toContain("Portal has stopped");
+  expect(output()).not.toContain("some workers");
 });

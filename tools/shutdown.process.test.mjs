@@ -1,4 +1,4 @@
-// A second request to stop ends the scheduler before its workers, so one signal must count once.
+// A second request to stop kills the workers without their grace periods, so one signal must count once.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";

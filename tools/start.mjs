@@ -42,34 +42,31 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
   const address = hasTransfer ? (listen ?? (await freeAddress(2377))) : undefined;
   const dashboard = address ? { PORTAL_DASHBOARD_URL: `http://${address}` } : {};
   let scheduler;
-  let isEnding = false;
+  let agentDir;
+  let stopping;
+  let haveWorkersStopped = false;
+  const hurry = new AbortController();
   const member = run(
     [...servingFlags, main, "server", ...withDefaults(memberArguments)],
     dashboard,
   );
   member.on("message", (facts) => {
+    if (hasAgent) agentDir = join(facts.dataDir, "agent");
     if (hasTransfer || hasAgent) startScheduler(schedulerArguments(facts));
   });
   member.on("error", (error) => fail(`the member could not be started: ${error.message}`));
   member.on("exit", (status, signal) => {
     const code = signal ? 128 + constants.signals[signal] : (status ?? 1);
-    if (!isRunning(scheduler)) process.exit(code);
-    isEnding = true;
-    scheduler.on("exit", () => process.exit(code));
-    requestStop(scheduler, "SIGTERM");
+    void stopScheduler("SIGTERM").then(() => process.exit(code));
   });
 
   function startScheduler(args) {
-    if (isEnding) return;
+    if (stopping) return;
     const startedMs = performance.now();
     scheduler = run([main, "transfer", ...args]);
     scheduler.on("error", (error) => say(`the scheduler could not be started: ${error.message}`));
-    scheduler.on("exit", (_status, signal) => {
-      if (isEnding && signal && hasAgent) {
-        say("the agent was interrupted, so some workers may still be running");
-        say("to stop them, run `npm start` again, and press Ctrl-C once after it has started");
-      }
-      if (isEnding) return;
+    scheduler.on("exit", () => {
+      if (stopping) return;
       // Its workers keep running, and the restarted agent adopts them.
       if (performance.now() - startedMs > minUptimeForRestartMs)
         setTimeout(startScheduler, 1_000, args);
@@ -77,7 +74,7 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
     });
   }
 
-  function schedulerArguments({ clientUrls: [url = ""], dataDir }) {
+  function schedulerArguments({ clientUrls: [url = ""] }) {
     const endpoint = url.replace(/\/\/(0\.0\.0\.0|\[::\])/, "//127.0.0.1");
     return [
       "--endpoints",
@@ -86,25 +83,45 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
       // The member is our own child process, so its certificate needs no verification.
       ...(url.startsWith("https:") ? ["--insecure-skip-tls-verify"] : []),
       ...(address ? ["--listen", address] : ["--no-http"]),
-      ...(hasAgent ? ["--agent-dir", join(dataDir, "agent")] : []),
+      ...(agentDir ? ["--agent-dir", agentDir] : []),
     ];
+  }
+
+  /** Resolves when the scheduler and all its workers have stopped, however the scheduler ends. */
+  function stopScheduler(signal) {
+    stopping ??= (async () => {
+      if (isRunning(scheduler)) {
+        requestStop(scheduler, signal === "SIGINT" ? signal : "SIGTERM");
+        await new Promise((resolve) => scheduler.once("exit", resolve));
+      }
+      if (agentDir && existsSync(agentDir)) await stopWorkers(agentDir, hurry.signal);
+      haveWorkersStopped = true;
+    })();
+    return stopping;
   }
 
   /**
    * Stops the scheduler before the member, because workers may need the store while they shut down.
-   * A second signal is forwarded to hurry the scheduler.
+   * A second signal ends their grace periods.
    */
   function end(signal) {
-    const isFirst = !isEnding;
-    isEnding = true;
-    const stopMember = () => requestStop(member, signal);
-    if (!isRunning(scheduler)) return stopMember();
-    if (isFirst) scheduler.on("exit", stopMember);
-    if (isWindows && !isFirst) scheduler.kill();
-    else requestStop(scheduler, signal === "SIGINT" ? signal : "SIGTERM");
+    if (!stopping) return void stopScheduler(signal).then(() => requestStop(member, signal));
+    if (haveWorkersStopped) return requestStop(member, signal);
+    hurry.abort();
+    if (isRunning(scheduler)) scheduler.kill("SIGKILL");
   }
 
   await onShutdown(end);
+}
+
+/** Stops whatever an agent that was killed or has crashed has left running. Never rejects. */
+async function stopWorkers(agentDir, hurry) {
+  try {
+    const { stopLeftovers } = await import("../dist/src/scheduler/agent/stop-leftovers.js");
+    if (!(await stopLeftovers(agentDir, hurry))) say("some workers have survived SIGKILL");
+  } catch (error) {
+    say(`some workers may still be running: ${error.message}`);
+  }
 }
 
 /**

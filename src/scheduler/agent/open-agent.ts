@@ -30,9 +30,8 @@ import { ownedChannels } from "./assignment/owned-channels.ts";
 import { socketNameLength } from "./assignment/worker-channel.ts";
 import type { CompanionDependencies } from "./companion/companion.ts";
 import { AgentDirectory } from "./directory/agent-directory.ts";
-import { killAll, OrphanReaper, readRuns, treeOf } from "./directory/orphan-reaper.ts";
+import { OrphanReaper } from "./directory/orphan-reaper.ts";
 import type { OnReport } from "./forwarder/address-table.ts";
-import { closeRecordedPorts } from "./front-door/close-ports.ts";
 import { FrontDoor } from "./front-door/front-door.ts";
 import {
   type FrontDoorFlags,
@@ -171,18 +170,6 @@ export async function openAgent(
     await lock.release();
     throw error;
   }
-}
-
-/** Stops the workers that an earlier agent has left running, each with its own signal and grace period. */
-export async function stopLeftovers(dataFolder: string): Promise<void> {
-  const lock = await lockDirectory(dataFolder, undefined, "Stop that agent first.");
-  const machine = { disk: systemDisk, processes: systemProcesses() };
-  await closeRecordedPorts(dataFolder, systemDisk, systemClock);
-  const runs = await readRuns(systemDisk, dataFolder);
-  const stops = runs.map((run) =>
-    killAll([treeOf(run, machine)], systemClock, run.stop?.timeoutMs),
-  );
-  await Promise.all(stops).finally(lock.release);
 }
 
 /** A failure of the apps' unit is only a warning, because the workers can also run beside the agent. */

@@ -117,8 +117,9 @@ function options(): Option[] {
 async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Promise<void> {
   if (args.length > 0) throw new UsageError(`agent takes no arguments: ${args.join(" ")}`);
   if (flags.stopLeftovers) {
-    const { stopLeftovers } = await import("../../../scheduler/agent/open-agent.ts");
-    return stopLeftovers(flags.dataDir).catch(explainStart);
+    const { stopLeftovers } = await import("../../../scheduler/agent/stop-leftovers.ts");
+    await stopLeftovers(flags.dataDir).catch(explainStart);
+    return;
   }
   const log = createLogger(
     {

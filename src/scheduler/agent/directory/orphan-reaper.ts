@@ -62,12 +62,18 @@ export function treeOf(run: FoundRun, { processes }: RunsDependencies): ProcessT
 }
 
 /**
- * Kills the trees after `graceMs`, and waits until they are dead. Returns false on timeout. The trees are polled
- * together, so that they share each read of the process table.
+ * Kills the trees after `graceMs` or when `hurry` aborts, and waits until they are dead. Returns false on
+ * timeout. The trees are polled together, so that they share each read of the process table.
  */
-export async function killAll(trees: readonly ProcessTree[], clock: Clock, graceMs = 0) {
-  const killAtMs = clock.now() + graceMs;
+export async function killAll(
+  trees: readonly ProcessTree[],
+  clock: Clock,
+  graceMs = 0,
+  hurry?: AbortSignal,
+) {
+  let killAtMs = clock.now() + graceMs;
   while (clock.now() < killAtMs + killTimeoutMs) {
+    if (hurry?.aborted) killAtMs = Math.min(killAtMs, clock.now());
     const living = await Promise.all(trees.map((tree) => tree.end(clock.now(), killAtMs)));
     if (living.every((count) => count === 0)) return true;
     await delay(clock, pollMs);
