@@ -93,7 +93,7 @@ export async function restoreFirst(run: CommandRun, flags: BackupFlags, addresse
 export async function planStoreAdaptation() {
   if ((await readRestoreState(host)) !== "done") return undefined;
   if (!(await readRestoreRecord(host))?.pendingPaths) return undefined;
-  return async (client: Client) => server.adaptStore(client, host, (await readServer()).identity);
+  return async (client: Client) => server.adaptStore(client, host, await readServer());
 }
 
 /**

@@ -26,6 +26,7 @@ import { canLogIn } from "../setup/store-users.ts";
 import { installSteps, memberFolder, readUnit } from "../setup/units.ts";
 import { describeStreamedDumps } from "./dumps-advice.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
+import { forgetPredecessor } from "./forget-predecessor.ts";
 import { chooseSnapshot, type Repository, type Snapshot, timeOf, workersIn } from "./repository.ts";
 import { placeAllData, resetDataRecords } from "./restore-all-data.ts";
 import {
@@ -36,6 +37,7 @@ import {
   writeRestoreState,
 } from "./restore-record.ts";
 import { type AddressOptions, checkPrivateAddress, readPublicHost } from "./restored-addresses.ts";
+import type { Server } from "./server.ts";
 import { dumpMarkerOf, giveToApp, type ServerFiles, temporaryFolder } from "./server-files.ts";
 import { downloadServerFiles, type SnapshotSource } from "./snapshot-data.ts";
 import { requireVolumes } from "./stage-kept-data.ts";
@@ -174,21 +176,27 @@ export async function restoreServer(
 }
 
 /** Adapts the restored store to this machine, once. Call it before the agent and Transfer start. */
-export async function adaptStore(client: Client, host: Host, identity: string): Promise<void> {
+export async function adaptStore(
+  client: Client,
+  host: Host,
+  { agent, identity }: Pick<Server, "agent" | "identity">,
+): Promise<void> {
   const record = await readRestoreRecord(host);
   if (!record?.pendingPaths) return;
   const store = new ClientStore(client);
   await resetDataRecords(store, identity, record.pendingPaths);
+  await forgetPredecessor(store, agent, Date.now());
+  await endRestoredLeases(client);
   const publicHost = await readPublicHost(store);
   await writeRestoreRecord(host, { ...record, publicHost, pendingPaths: undefined });
 }
 
 /**
  * Ends the leases of the backup's agents and planner, which would otherwise count as alive for a
- * minute. Returns the steps that remain for the user. A repetition spares the agents that have
- * registered since, because only restored keys are a whole bump behind the store's revision.
+ * minute, with the states of their instances. A repetition spares the agents that have registered
+ * since, because only restored keys are a whole bump behind the store's revision.
  */
-export async function finishRestore(client: Client, identity: string, files: ServerFiles) {
+async function endRestoredLeases(client: Client): Promise<void> {
   const store = new ClientStore(client);
   const { revision, entries } = await store.read([prefixes.agents, `${plannerElection}/`]);
   for (const { key } of entries) {
@@ -196,7 +204,13 @@ export async function finishRestore(client: Client, identity: string, files: Ser
     if (found?.lease && revision - found.modRevision >= revisionBump)
       await client.leases.revoke(found.lease).catch(() => {}); // It may have ended meanwhile.
   }
-  const cluster = await readClusterState(store);
+}
+
+/** Returns the steps that remain for the user. */
+export async function finishRestore(client: Client, identity: string, files: ServerFiles) {
+  // An earlier release may have adapted the store, without ending them.
+  await endRestoredLeases(client);
+  const cluster = await readClusterState(new ClientStore(client));
   const steps = [
     "Tokens that were revoked after the backup work again, and secrets have their earlier values. Check `sudo portal token list`",
   ];

@@ -71,9 +71,10 @@ export function enrolmentStep(
   if ((["name", "address", "publicAddress"] as const).every((it) => stored?.[it] === self[it]))
     return ownMemberStep(access, roster, self);
   const apply = async () => {
-    // The removal of an earlier server with this name has drained its agent.
+    // An earlier server with this name has left the drain of its removal, and the result of its last backup.
     if (!stored && roster.removed.some(({ name }) => name === self.name))
-      await access.client.update(keys.drain(self.name), () => deleteKey);
+      for (const key of [keys.drain(self.name), keys.backup(self.name)])
+        await access.client.update(key, () => deleteKey);
     await putServer(access, self);
   };
   return { text: `Record the server ${self.name} at ${self.address}`, apply };

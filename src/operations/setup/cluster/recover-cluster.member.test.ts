@@ -66,11 +66,13 @@ test("the survivor continues alone, names the apps to restore, and accepts new s
   await cluster.sync(one);
   expect([...one.running.keys(), ...one.enabled]).toEqual([]);
   await cluster.setUp(four, { join, replaces: "two" });
+  await cluster.root.put(keys.backup("one"), JSON.stringify({ startedAt: 0, error: "denied" }));
   await cluster.setUp(one, { join });
   await three.reboot();
   expect(cluster.roles).toBe("three four one");
   expect(await wasLost("one", Infinity)).toBe(false);
   expect(await cluster.root.get(keys.drain("one"))).toBeUndefined();
+  expect(await cluster.root.get(keys.backup("one"))).toBeUndefined();
 });
 
 test("a recovery can lose its power at any change, and be repeated", async () => {
