@@ -121,3 +121,39 @@ test("each domain has the best state that an agent reports", async () => {
     ["closed", undefined],
   ]);
 });
+
+test("an app shows no backup from before it existed, and none that lacks its data", async () => {
+  const world = new PlanWorld();
+  world.agent("a");
+  const backUp = (...workers: string[]) => {
+    const trial = { at: 7, workers, hasStore: true };
+    world.put(keys.backup("a"), { startedAt: 8, succeededAt: 8, trial });
+  };
+  const times = async (name: string) => {
+    const { backedUpAt, restoreTestedAt } = await read(world, name);
+    return [backedUpAt, restoreTestedAt].join();
+  };
+  // This backup has an earlier app of the same name.
+  backUp("shop");
+  world.worker({ name: "shop", keep: ["data"] });
+  world.worker({ name: "site" });
+  world.put(keys.data("shop"), { agent: "a", identity: "a" });
+  expect([await times("shop"), await times("site")]).toEqual([",", ","]);
+  backUp("blog");
+  expect([await times("shop"), await times("site")]).toEqual([",", ",7"]);
+  backUp("blog", "shop");
+  expect(await times("shop")).toBe("8,7");
+});
+
+test("the time of a deploy stays when its rollback window closes", async () => {
+  const world = new PlanWorld();
+  world.agent("a");
+  for (const _ of [1, 2]) {
+    world.worker({ name: "shop", update: { rollBack: true, rollBackWindowMs: 600_000 } });
+    world.run();
+  }
+  const { fallback, ...closed } = (await read(world)).deployment ?? {};
+  expect(fallback).toBeDefined();
+  world.run(1, 600_000);
+  expect((await read(world)).deployment).toEqual(closed);
+});

@@ -44,16 +44,25 @@ export async function readApp(store: Store, name: string, now: number): Promise<
   return { ...appView([main, ...others], revisions), ...backupTimes(cluster, main) };
 }
 
-/** The store has all that an app without kept data needs, so any server's trial of it counts. */
+/**
+ * Only a backup that has the app counts. The first one with its data always has a trial, except in
+ * release 0.4.0. The store has all that an app without kept data needs, so any server's trial of it counts.
+ */
 function backupTimes(cluster: ClusterState, { name, spec, data }: WorkerView) {
+  const createRevision = cluster.workers.get(name)?.written?.entry.createRevision ?? 0;
+  const sinceCreation = (agent: string) => {
+    const backup = cluster.backups.get(agent);
+    return backup && backup.entry.modRevision > createRevision ? backup.value : undefined;
+  };
   if (data) {
-    const { succeededAt, trial } = cluster.backups.get(data.agent)?.value ?? {};
-    const isCovered = trial?.workers.includes(spec.dataOf ?? name);
-    return { backedUpAt: succeededAt, restoreTestedAt: isCovered ? trial?.at : undefined };
+    const { succeededAt, trial } = sinceCreation(data.agent) ?? {};
+    if (trial && !trial.workers.includes(spec.dataOf ?? name)) return {};
+    return { backedUpAt: succeededAt, restoreTestedAt: trial?.at };
   }
-  const times = [...cluster.backups.values()].flatMap(({ value: { trial } }) =>
-    trial?.hasStore ? trial.at : [],
-  );
+  const times = [...cluster.backups.keys()].flatMap((agent) => {
+    const trial = sinceCreation(agent)?.trial;
+    return trial?.hasStore ? trial.at : [];
+  });
   return { restoreTestedAt: times.length > 0 ? Math.max(...times) : undefined };
 }
 

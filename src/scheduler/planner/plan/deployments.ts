@@ -287,10 +287,12 @@ function rollBack(
 function write(builder: PlanBuilder, replicaSet: ReplicaSet, record: DeploymentRecord): void {
   const { name } = replicaSet.worker;
   const { generation, state, message } = record;
-  const progressAt = Math.floor(builder.now.wallMs);
   const serving = servingGeneration(replicaSet);
-  const value = JSON.stringify({ ...record, progressAt, serving } satisfies DeploymentRecord);
   const isTransition = state !== "rolling" && state !== replicaSet.worker.deployment?.value.state;
+  // Views show this as the time of the outcome, so later bookkeeping must not change it.
+  const hasProgressed = state === "rolling" || isTransition;
+  const progressAt = hasProgressed ? Math.floor(builder.now.wallMs) : record.progressAt;
+  const value = JSON.stringify({ ...record, progressAt, serving } satisfies DeploymentRecord);
   const text = `Generation ${generation} of ${name} has ${state === "failed" ? "failed" : "succeeded"}`;
   const report = { worker: name, message: `${text}${message && `: ${message}`}` };
   // While an app is being deployed, its own alert reports the failure of a process.
