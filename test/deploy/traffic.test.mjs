@@ -92,6 +92,23 @@ test("a server that is cut off keeps serving a site of which it has an instance"
   await untilRecovered(cut);
 });
 
+test("a server that is cut off reaches the other sites over the public network", async () => {
+  const [holder] = placesOf("blog");
+  const cut = placesOf("shop").find((name) => name !== holder);
+  await untilRecovered(cut);
+  centre.disconnect(cut, ["private"]);
+  try {
+    for (let count = 0; count < 3; count++) {
+      const address = `blog.example.com:443:${publicAddress(cut)}`;
+      const command = `${curl} --resolve ${address} https://blog.example.com/`;
+      assert.equal(centre.machines.outside.sh(command), holder);
+    }
+  } finally {
+    centre.reconnect(cut);
+  }
+  await untilRecovered(cut);
+});
+
 test("after a power cut, the others serve the site and replace its instance", async () => {
   const [lost] = placesOf("blog");
   await withinLimits("/static/app.css", async () => {

@@ -75,6 +75,7 @@ export class AddressTable implements Addresses {
       ...this.#dependencies,
       domainOf: (host) => this.#domains.byHost.get(host),
       siteOf: (worker) => this.#addresses.get(worker)?.site,
+      detourTo: ({ worker, port }) => this.#addresses.get(worker)?.detourTo(port),
     });
     await this.#domainListener.listener;
   }

@@ -15,6 +15,7 @@ import type { Connection, Network } from "../../../io/net/network.ts";
 import type { TunnelClient } from "../../../io/net/tunnel.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { type ListenerRecord, maxFailingReported } from "../../shared/model/endpoint-records.ts";
+import { openDetour } from "./detour.ts";
 import type { MachineProbe } from "./machine-probe.ts";
 import { ServerTraits } from "./server-traits.ts";
 import type { SpoolSpace } from "./spool.ts";
@@ -81,6 +82,8 @@ interface Link {
   user: ConnectOptions | undefined;
   upstream: Upstream | undefined;
   idleSinceMs: number;
+  /** The front door through which the connection leads, if it takes the detour. */
+  readonly detour: HostPort | undefined;
 }
 
 interface Backend extends InstanceRef {
@@ -105,6 +108,8 @@ interface Backend extends InstanceRef {
   isWatched?: boolean;
   /** Whether the instance's machine has missed its last probe. It is then tried last. */
   isUnreachable?: boolean;
+  /** The front door through which an unreachable instance is dialled. See detour.ts. */
+  detour?: HostPort | undefined;
   failures: number;
   /** Until this time, the instance is tried last. */
   suspectUntilMs: number;
@@ -217,6 +222,11 @@ export class BackendPool {
     if (backend) backend.isFrozen = isFrozen;
   }
 
+  setDetour(id: string, door: HostPort | undefined): void {
+    const backend = this.#ready.get(id);
+    if (backend) backend.detour = door;
+  }
+
   /** Withdraws an instance that no longer exists. If its machine died, its connections stay open. */
   delete(instance: InstanceRef): void {
     this.set(instance, undefined);
@@ -277,10 +287,13 @@ export class BackendPool {
   #pick({ avoid, rank }: ConnectOptions, tried?: ReadonlySet<Backend>): Backend | undefined {
     const isSuspect = ({ id, suspectUntilMs, isUnreachable = false }: Backend) =>
       id === avoid?.id || isUnreachable || suspectUntilMs > this.#dependencies.clock.now();
+    const lacksDetour = ({ isUnreachable = false, suspectUntilMs }: Backend) =>
+      isUnreachable && suspectUntilMs > this.#dependencies.clock.now();
     const isSibling = ({ agent }: Backend) => agent === avoid?.agent;
     const compare = (a: Backend, b: Backend) =>
       Number(a.isFrozen ?? false) - Number(b.isFrozen ?? false) ||
       Number(isSuspect(a)) - Number(isSuspect(b)) ||
+      Number(lacksDetour(a)) - Number(lacksDetour(b)) ||
       Number(a.health.isFailing) - Number(b.health.isFailing) ||
       Number(isSibling(a)) - Number(isSibling(b)) ||
       (rank ? rank(a) - rank(b) : 0) ||
@@ -295,7 +308,8 @@ export class BackendPool {
 
   async #dial(backend: Backend, user: ConnectOptions): Promise<Upstream | undefined> {
     const { clock } = this.#dependencies;
-    const link: Link = { user, upstream: undefined, idleSinceMs: 0 };
+    const detour = backend.isUnreachable ? backend.detour : undefined;
+    const link: Link = { user, upstream: undefined, idleSinceMs: 0, detour };
     backend.links.add(link);
     backend.lastTurn = ++this.#turn;
     // Some other servers, such as MySQL, would ban the source of a probe's empty connections.
@@ -303,8 +317,8 @@ export class BackendPool {
     if (mayProbe && !backend.isWatched) void this.#watch(backend);
     const abort = new AbortController();
     const timer = clock.setTimer(dialTimeoutMs, () => abort.abort(new Error("timed out")));
-    const connection = await this.#open(backend.address, abort.signal).catch((error: unknown) =>
-      this.#noteFailure(backend, error),
+    const connection = await this.#open(backend.address, abort.signal, detour).catch(
+      (error: unknown) => this.#noteFailure(backend, error),
     );
     timer.cancel();
     const close = () => {
@@ -322,7 +336,7 @@ export class BackendPool {
     const release = (isReusable = false) => {
       link.user = undefined;
       connection.handler = idleHandler;
-      if (!isReusable || backend.isWithdrawn) return close();
+      if (!isReusable || backend.isWithdrawn || (detour && !backend.isUnreachable)) return close();
       connection.resume();
       link.idleSinceMs = clock.now();
       backend.idle.push(link);
@@ -332,10 +346,12 @@ export class BackendPool {
     return link.upstream;
   }
 
-  async #open({ host, port, tunnel }: Target, signal: AbortSignal): Promise<Connection> {
+  async #open({ host, port, tunnel }: Target, signal: AbortSignal, detour?: HostPort) {
     const { network, space, tunnels } = this.#dependencies;
     if (!tunnel) return network.connect({ host, port, signal, proxyBuffer: space.readBuffer });
-    const plain = await network.connect({ host, port, signal });
+    const plain = await (detour
+      ? openDetour(detour, { worker: this.#worker, port }, network, signal)
+      : network.connect({ host, port, signal }));
     return tunnels.open(plain, tunnel.key, tunnel.service, signal);
   }
 
@@ -354,10 +370,13 @@ export class BackendPool {
       if (!backend.isUnreachable) continue;
       const error = new Error(`the machine at ${address.host} does not answer`);
       if (!wasUnreachable) log.warn(`avoiding an instance of ${this.#worker}: ${error.message}`);
-      for (const { user, upstream } of [...links]) {
+      for (const { user, upstream } of [...links].filter(({ detour }) => !detour)) {
         if (address.isRemoteSite || backend.speaksHttp) upstream?.connection.destroy(error);
         else user?.onLost();
       }
+      const detoured = [...links].filter(({ detour }) => detour);
+      if (detoured[0]?.detour && !(await probe.isReachable(detoured[0].detour)))
+        for (const { upstream } of detoured) upstream?.connection.destroy(error);
     }
     backend.isWatched = false;
   }

@@ -9,6 +9,7 @@ import type { Connection, NetworkListener } from "../../../io/net/network.ts";
 import { delay } from "../../../io/time/delay.ts";
 import type { OwnedDomain } from "../../shared/model/domain-owners.ts";
 import { challengePattern, issuerWorker, relayHeader } from "../../shared/model/site.ts";
+import { requestedTunnel, type TunnelName } from "./detour.ts";
 import { ForwardedConnection } from "./forwarded-connection.ts";
 import { type Head, headerOf, withHeader } from "./message-reader.ts";
 import { routeRequest, type ServedSite } from "./site-request.ts";
@@ -17,6 +18,7 @@ import type { StableAddressDependencies } from "./stable-address.ts";
 export interface DomainListenerDependencies extends Omit<StableAddressDependencies, "onChange"> {
   readonly domainOf: (host: string) => OwnedDomain | undefined;
   readonly siteOf: (worker: string) => ServedSite | undefined;
+  readonly detourTo: (tunnel: TunnelName) => ServedSite | undefined;
 }
 
 /** Further connections are closed immediately. */
@@ -51,9 +53,11 @@ export class DomainListener {
 
   #accept(client: Connection): void {
     if (this.#connections.size >= maxConnections) return client.destroy();
-    const { clock, space, domainOf, siteOf } = this.#dependencies;
+    const { clock, space, domainOf, siteOf, detourTo } = this.#dependencies;
     const onClose = (connection: ForwardedConnection) => this.#connections.delete(connection);
     const route = (request: Head) => {
+      const tunnel = requestedTunnel(request);
+      if (tunnel) return routeRequest(request, detourTo(tunnel));
       const host = headerOf(request, "host").replace(/\.?(?::\d+)?$/, "");
       const { worker = "", scheme } = domainOf(host.toLowerCase()) ?? {};
       if (scheme !== "https" || !isChallenge(request)) return routeRequest(request, siteOf(worker));

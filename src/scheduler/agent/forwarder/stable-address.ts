@@ -25,6 +25,7 @@ import {
   type InstanceRef,
   type Target,
 } from "./backend-pool.ts";
+import { upgradingNetwork } from "./detour.ts";
 import { ForwardedConnection } from "./forwarded-connection.ts";
 import type { Head } from "./message-reader.ts";
 import { RequestRecorder } from "./request-recorder.ts";
@@ -130,6 +131,7 @@ export class StableAddress {
       const target = state === "ready" ? this.#targetOf(record, "port") : undefined;
       this.#pool.set({ ...instance, generation }, target, lingers);
       this.#pool.setFrozen(instance, record.isSuspect === true);
+      this.#pool.setDetour(instance.id, record.detour);
     } else this.#pool.delete(instance);
     this.#updateCopies(instance.id);
     this.#wakeup.set();
@@ -148,6 +150,17 @@ export class StableAddress {
       settings: this.#site ?? {},
       recorder: this.recorder,
     };
+  }
+
+  /** Returns a site that leads to a tunnel on this machine, if its instance serves a domain. See detour.ts. */
+  detourTo(port: number): ServedSite | undefined {
+    const record = this.#tunnelled().find((it) => it.tunnel?.port === port);
+    if (!record?.site?.domains?.length) return undefined;
+    const network = upgradingNetwork(this.#dependencies.network);
+    const pool = new BackendPool(this.#options.worker, { ...this.#dependencies, network });
+    pool.set({ id: "", agent: "" }, { host: record.host, port });
+    const unused = { sessions: undefined, rules: undefined, recorder: undefined };
+    return { pool, copies: pool, settings: {}, ...unused };
   }
 
   /** Ends the connections of a site after their next response. Returns how many of any kind are open. */
@@ -180,6 +193,7 @@ export class StableAddress {
       const record = this.#endpoints.get(id);
       const hasCopy = wanted && record?.files === wanted.files && record?.state === wanted.state;
       this.#copies.set({ id, agent: id }, hasCopy ? this.#targetOf(record, "files") : undefined);
+      this.#copies.setDetour(id, record?.detour);
     }
   }
 

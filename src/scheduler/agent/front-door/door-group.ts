@@ -6,7 +6,8 @@
 // but it would answer them with errors. It then closes its ports, because browsers try the next
 // address only if they cannot connect. It needs at least two other doors for that: a machine whose
 // only peer is silent is more likely the survivor. It also stays open while any domain has a ready
-// instance on this machine, because all other doors may be cut off too.
+// instance on this machine, because all other doors may be cut off too. The requests for the other
+// domains then take a detour over the public network (see forwarder/detour.ts).
 
 import type { HostPort } from "../../../base/text/address.ts";
 import { LiveView } from "../../../client/watch/live-view.ts";

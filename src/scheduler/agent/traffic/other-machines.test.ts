@@ -2,8 +2,11 @@
 
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type RequestListener } from "node:http";
 import net from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import {
@@ -15,11 +18,13 @@ import {
   readUntil,
 } from "../../../../test/support/forwarding.ts";
 import { freePorts } from "../../../../test/support/free-ports.mjs";
+import { withResolvers } from "../../../base/async/with-resolvers.ts";
 import { silentLogger as log } from "../../../base/log/logger.ts";
 import { patience } from "../../../base/testing/patience.ts";
-import { systemNetwork as network } from "../../../io/net/network.ts";
+import { type NetworkConnectOptions, systemNetwork as network } from "../../../io/net/network.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { type EndpointRecord, placeholderRecord } from "../../shared/model/endpoint-records.ts";
+import type { Site } from "../../shared/model/site.ts";
 import { AddressTable } from "../forwarder/address-table.ts";
 
 /** The address 127.0.0.1 would mark a machine as unreachable. */
@@ -27,11 +32,12 @@ const there = { machine: "there", host: "localhost" };
 const newKey = () => randomBytes(32).toString("base64");
 
 /** Runs `server` behind the forwarder of another machine, and returns the fields of its record. */
-async function remote(server: net.Server, more: Partial<EndpointRecord> = {}) {
+async function remote(server: net.Server, more: Partial<EndpointRecord> = {}, siteSocket?: string) {
   const port = await listen(server);
   const tunnel = { port: (await freePorts(1))[0] as number, key: newKey() };
   const clock = new ManualClock();
-  const table = new AddressTable("there", { network, clock, log, onReport() {} });
+  const table = new AddressTable("there", { network, clock, log, onReport() {}, siteSocket });
+  await table.listenForDomains();
   const fields = { ...there, ...more, tunnel };
   const record = { ...placeholderRecord, state: "ready" as const, site: {}, port, ...fields };
   table.update([{ id: "far", agent: "far", worker: "web", record, modRevision: 1 }]);
@@ -54,11 +60,14 @@ async function addRemote(door: Forwarding, listener: RequestListener | net.Serve
   return far;
 }
 
-/** Makes new connections to the other machine hang, until the result is called. */
-function silence(): () => void {
+/**
+ * Makes new connections to the other machine hang, until the result is called. `isSpared` exempts the
+ * machine's own connections.
+ */
+function silence(isSpared = (_: NetworkConnectOptions) => false): () => void {
   const connect = network.connect;
   const spy = vi.spyOn(network, "connect").mockImplementation(async (options) => {
-    if (options.host !== there.host) return connect(options);
+    if (options.host !== there.host || isSpared(options)) return connect(options);
     await once(options.signal as AbortSignal, "abort");
     throw new Error("timed out");
   });
@@ -203,4 +212,76 @@ test("static files come through a tunnel, from any machine that has the serving 
   await add("new", "two", 2);
   for (let i = 0; i < 3; i++) expect(await door.ask({ path: "/static/a" })).toBe("new two.invalid");
   expect(await door.ask({ path: "/page" })).toBe("app");
+});
+
+describe.skipIf(process.platform === "win32")("while the private network is down", () => {
+  /** Returns a door whose only instance is behind a public address, where a pipe takes the place of Caddy. */
+  async function cutOff(listener: RequestListener, site: Site = { domains: ["http://a"] }) {
+    const folder = mkdtempSync(join(tmpdir(), "portal-detour-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const path = join(folder, "sites");
+    const { port, fields } = await remote(createServer(listener), { site }, path);
+    const wire = { text: "" };
+    const caddy = net.createServer((client) => {
+      const server = net.connect(path);
+      for (const side of [client, server])
+        side.on("error", () => {}).on("data", (chunk) => (wire.text += chunk.toString("latin1")));
+      client.pipe(server).pipe(client);
+    });
+    const door = await Forwarding.open("domain");
+    const detour = { host, port: await listen(caddy) };
+    const route = (more = {}) => door.set("far", port, { ...fields, detour, ...more });
+    route();
+    const heal = silence(({ proxyBuffer }) => proxyBuffer !== undefined);
+    /** Holds the clock once the detour is dialled, so that a slow machine causes no timeout. */
+    const untilDetour = async () => {
+      while (!wire.text) await door.clock.pass(100);
+    };
+    return { door, wire, heal, route, untilDetour, tunnel: fields.tunnel };
+  }
+
+  test("a request takes the public address, encrypted and with its visitor's address", async () => {
+    const release = withResolvers();
+    const arrived = withResolvers();
+    const { door, wire, heal, untilDetour } = await cutOff(async (sent, reply) => {
+      if (sent.url === "/slow") await Promise.all([arrived.resolve(), release.promise]);
+      reply.end(`${sent.headers["x-forwarded-for"]} ${await text(sent)}`);
+    });
+    const body = `secret${"x".repeat(1_000_000)}`;
+    const first = door.ask({ method: "POST", headers: { "X-Forwarded-For": "192.0.2.9" } }, body);
+    await untilDetour();
+    expect((await first) === `192.0.2.9 ${body}`).toBe(true);
+    expect([wire.text.length > 2 * body.length, wire.text.includes("secret")]).toEqual([
+      true,
+      false,
+    ]);
+    // The private address keeps missing its probes, which must not cut a request on the detour.
+    const slow = door.ask({ method: "POST", path: "/slow" }, "slow");
+    await arrived.promise;
+    await door.clock.pass(4_000);
+    release.resolve();
+    expect(await slow).toBe(`${host} slow`);
+    heal();
+    await vi.waitUntil(async () => {
+      await door.clock.pass(200);
+      const before = wire.text.length;
+      await door.ask();
+      return wire.text.length === before;
+    }, patience);
+  });
+
+  test.each(["has no domain", "has another key"])(
+    "no request reaches a site that %s",
+    async (why) => {
+      const served = vi.fn();
+      const { door, wire, route, tunnel } = await cutOff(
+        served,
+        why === "has no domain" ? {} : undefined,
+      );
+      route({ site: { domains: ["http://a"] } });
+      if (why === "has another key") route({ tunnel: { ...tunnel, key: newKey() } });
+      expect((await door.passUntil(door.start())).statusCode).toBe(503);
+      expect([wire.text.startsWith("GET /web/"), served.mock.calls]).toEqual([true, []]);
+    },
+  );
 });

@@ -25,6 +25,7 @@ import { InstanceTraffic, type MachinePlace } from "./instance-traffic.ts";
 import { ListenerReports } from "./listener-reports.ts";
 import { LostEndpoints } from "./lost-endpoints.ts";
 import { applyMaintenance } from "./maintenance-routes.ts";
+import { PublicDoors } from "./public-doors.ts";
 
 export interface TrafficOptions {
   readonly agent: string;
@@ -62,6 +63,7 @@ export class Traffic {
   #workers: LiveView | undefined;
   readonly #maintenance = new Map<string, EndpointRecord>();
   readonly #lost: LostEndpoints;
+  #doors: PublicDoors | undefined;
   #publisher: EndpointPublisher | undefined;
   #reports: ListenerReports | undefined;
   #place: MachinePlace = { host: loopback };
@@ -88,6 +90,10 @@ export class Traffic {
       const { agent, secret, http } = this.#options;
       const door = http && (isExternalAddress(http.host) ? http : { ...http, host });
       if (door && host !== loopback) this.#addresses.joinDoors?.(agent, door, lease);
+      if (http && host !== loopback && this.#routing !== "closed") {
+        const onChange = () => this.#refresh(this.#allKeys);
+        this.#doors ??= new PublicDoors(http.port, { ...this.#dependencies, onChange });
+      }
       // A tunnel must bind exactly this address, which is not possible behind NAT.
       this.#place = { host, door, secret: isInterfaceAddress(host) ? secret : undefined };
       if (secret && !this.#place.secret && !isLocalHost(host))
@@ -161,7 +167,8 @@ export class Traffic {
     this.#holdTimer?.cancel();
     this.#publisher?.close();
     this.#reports?.close();
-    await Promise.all([this.#view?.close(), this.#workers?.close(), this.#lost.close()]);
+    const views = [this.#view, this.#workers, this.#lost, this.#doors];
+    await Promise.all(views.map((view) => view?.close()));
     await this.#addresses.close(keepsServing);
   }
 
@@ -205,7 +212,8 @@ export class Traffic {
         ? recordOf(endpointRecordSchema, entry)
         : (this.#maintenance.get(id) ?? this.#lost.get(id));
       const own = this.#isOurs(id) ? this.#publicationOf(id, stored) : "unknown";
-      const record = own === "unknown" ? stored : own && { ...own.record, keys: [] };
+      const other = this.#doors?.withDetour(stored) ?? stored;
+      const record = own === "unknown" ? other : own && { ...own.record, keys: [] };
       // The listener record returns this revision to the drain that waits for it.
       const route = { id, agent, worker, record, modRevision: entry?.modRevision ?? 0 };
       const json = record && JSON.stringify(route);

@@ -81,8 +81,9 @@ export const listenerRecordSchema = z.object({
     .optional(),
 });
 
-/** `maintenance` is never stored here. See traffic/maintenance-routes.ts. */
+/** The added fields are never stored here. See maintenance-routes.ts and public-doors.ts in traffic/. */
 export type EndpointRecord = z.output<typeof endpointRecordSchema> & {
   maintenance?: string | undefined;
+  detour?: { readonly host: string; readonly port: number } | undefined;
 };
 export type ListenerRecord = z.output<typeof listenerRecordSchema>;

@@ -4,7 +4,7 @@
 import { z } from "zod";
 import { serverKeys } from "../model/keys.ts";
 import { recordsUnder } from "./record.ts";
-import type { Store } from "./store.ts";
+import type { Entry, Store } from "./store.ts";
 
 const serverRecordSchema = z.object({
   /** A reinstalled server has another id, even if it has the same name and address. */
@@ -25,7 +25,11 @@ export type ServerRecord = z.output<typeof serverRecordSchema>;
 
 /** Returns the servers in the order in which they joined, including those that were removed. */
 export async function readServers(store: Pick<Store, "read">): Promise<ServerRecord[]> {
-  const { entries } = await store.read([serverKeys.records]);
+  return serversIn((await store.read([serverKeys.records])).entries);
+}
+
+/** Like `readServers`, for entries that have been read already. */
+export function serversIn(entries: readonly Entry[]): ServerRecord[] {
   const byAge = entries.toSorted((a, b) => a.createRevision - b.createRevision);
   return recordsUnder(byAge, serverKeys.records, serverRecordSchema);
 }
