@@ -7,6 +7,7 @@ import { get, type IncomingMessage } from "node:http";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { patience } from "../src/base/testing/patience.ts";
@@ -124,6 +125,8 @@ test("a second signal kills a web process that does not stop, and closes its add
   await vi.waitFor(() => fetch(`http://127.0.0.1:${port}/`), patience);
   started.kill("SIGINT");
   await expect.poll(() => existsSync(stopping)).toBe(true);
+  // A quicker signal would count as an echo of the first.
+  await setTimeout(250);
   started.kill("SIGINT");
   expect(await ended).toBe(0);
   await expect(once(connect(port, "127.0.0.1"), "connect")).rejects.toThrow("ECONNREFUSED");

@@ -2,6 +2,11 @@
 // nohup, they outlive the terminal.
 import { isWindows } from "./platform.mjs";
 
+/**
+ * Where the shell replaces itself with the script, as bash does, one Ctrl-C arrives from both the
+ * terminal and npm. A signal that follows another within this time is therefore ignored.
+ */
+const echoMs = 200;
 const startedBy = process.ppid;
 const hadLiveParent = startedBy > 0 && exists(startedBy);
 
@@ -11,9 +16,12 @@ export async function onShutdown(end) {
   const parentWatch = setInterval(() => {
     if (!isParentAlive()) stop("SIGTERM");
   }, 500).unref();
+  let stoppedAtMs = -Infinity;
   // A signal to the process group also ends npm, whose exit must not count as a second signal.
   const stop = (signal) => {
     clearInterval(parentWatch);
+    if (performance.now() < stoppedAtMs + echoMs) return;
+    stoppedAtMs = performance.now();
     end(signal);
   };
   for (const signal of ["SIGINT", "SIGTERM", "SIGQUIT", "SIGBREAK"])

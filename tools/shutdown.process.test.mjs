@@ -22,3 +22,9 @@ test.skipIf(isWindows)("a signal that also ends the parent requests only one sto
   process.kill(-parent.pid, "SIGTERM");
   expect(await output).toBe("SIGTERM\n");
 });
+
+test.skipIf(isWindows)("a signal that npm also forwards requests only one stop", async () => {
+  const twice = `${program}; process.emit("SIGINT"); process.emit("SIGINT");`;
+  const child = spawn(process.execPath, ["--input-type=module", "-e", twice]);
+  expect(await text(child.stdout)).toBe("SIGINT\n");
+});
