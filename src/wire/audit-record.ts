@@ -10,6 +10,11 @@ export const onBehalfOfMetadata = {
   address: "portal-on-behalf-of-address",
 } as const;
 
+/** Returns the path of the file for the refusals that exceed their share of the audit log at `path`. */
+export function refusalsPathOf(path: string): string {
+  return path.replace(/(?<=[^/\\])\.[^./\\]*$|$/, ".refused$&");
+}
+
 export interface AuditRecord {
   /** When the call was answered, in ISO 8601 with milliseconds. */
   readonly time: string;
@@ -17,7 +22,7 @@ export interface AuditRecord {
   readonly member: string;
   /**
    * A gRPC method's name such as "Put", "LeaseExpire", or the method and path of an HTTP endpoint.
-   * "AuditStart", "AuditStop" and "AuditGap" are records about the log itself.
+   * "AuditStart", "AuditStop", "AuditGap" and "AuditSummary" are records about the log itself.
    */
   readonly operation: string;
   /** It is missing if the member acted on its own. */
@@ -34,12 +39,20 @@ export interface AuditRecord {
   readonly keys?: readonly AuditKey[];
   /** The number of further keys that did not fit into the record. */
   readonly omittedKeys?: number;
+  /**
+   * A record that is too long for one line is divided into parts, which count from 1. Each has some of
+   * the keys and repeats the fields before them. All but the last have `continues`.
+   */
+  readonly part?: number;
+  readonly continues?: true;
   /** The lease that was granted, was revoked or has expired, in hexadecimal. */
   readonly lease?: string;
   /** The fields of an administrative request, such as the name of a user or a role. */
   readonly request?: Readonly<Record<string, unknown>>;
   /** An "AuditGap" has the number of lost records, and the time of the first. */
   readonly lostRecords?: number;
+  /** An "AuditSummary" has the number of a caller's refused or failed calls that have no record. */
+  readonly omittedRecords?: number;
   readonly since?: string;
 }
 
@@ -54,7 +67,7 @@ export interface AuditCaller {
   readonly onBehalfOfAddress?: string;
 }
 
-/** A key or a range. Bytes that are not UTF-8 are in `keyBase64` and `endBase64` instead. */
+/** A key or a range. Bytes that are not UTF-8, or are too long as JSON, are in `keyBase64` and `endBase64` instead. */
 export interface AuditKey {
   readonly action: "put" | "delete" | "read" | "watch";
   readonly key?: string;

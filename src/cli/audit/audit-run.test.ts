@@ -241,3 +241,33 @@ test("warns of another program's backups unless they are named", async () => {
   expect((await audit(files.slice(0, 1))).err).toMatch(/a\.log\.1 was not read/);
   expect(await audit(files)).toMatchObject({ err: "", seconds: [0, 1] });
 });
+
+test("joins the parts of a record, and warns if one is missing", async () => {
+  const [first, second, third] = [
+    line(0, { ...put("a"), part: 1, continues: true }),
+    line(0, { ...put("b"), part: 2, continues: true }),
+    line(0, { ...put("c"), part: 3 }),
+  ];
+  expect(await audit(["-"], first, "another line\n", second, third)).toMatchObject({
+    texts: ['Txn  wrote "a", wrote "b", wrote "c"'],
+    err: "",
+  });
+  for (const lines of [[first, second], [first, third], [third]]) {
+    const { out, err } = await audit(["-"], ...lines);
+    expect(out.match(/wrote/g)).toHaveLength(lines.length);
+    expect(err).toContain("only some lines of a long record");
+  }
+});
+
+test("the file of refusals neither extends the covered period nor looks like a crash", async () => {
+  const refused = { ...put("a"), result: "refused", revision: 1 } as const;
+  write("audit.refused.log", line(1, refused) + line(6, refused));
+  const marks = [
+    line(5, { operation: "AuditStart" }),
+    line(6, { operation: "AuditStop" }),
+    line(7, { operation: "AuditStart" }),
+  ];
+  const path = write("audit.log", marks.join(""));
+  expect(await audit([path, "--key", "a"])).toMatchObject({ seconds: [1, 6], err: "" });
+  expect((await audit([path, "--key", "b"])).err).toContain(`m1 from ${timeOf(5)} to`);
+});

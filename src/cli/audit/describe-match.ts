@@ -31,6 +31,8 @@ export function describeMatch(match: AuditMatch, query: AuditQuery): string {
     record.member,
     lease ? `${record.operation} ${lease}` : record.operation,
     failures[result] ?? result,
+    record.omittedRecords &&
+      `${record.omittedRecords} refused or failed calls without a record since ${record.since}`,
     effects.join(", "),
     describeInference(match, query),
     omittedKeys && query.key === undefined && `(the record omits ${omittedKeys} of its keys)`,

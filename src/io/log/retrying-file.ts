@@ -46,8 +46,16 @@ export class RetryingFile implements LogSink {
     return this.#file.descriptor;
   }
 
+  get isRotated(): boolean {
+    return this.#file === this.#rotating;
+  }
+
   get roomBytes(): number {
-    return this.#file === this.#rotating ? this.#rotating.roomBytes : Number.POSITIVE_INFINITY;
+    return this.isRotated ? this.#rotating.roomBytes : Number.POSITIVE_INFINITY;
+  }
+
+  exempt(bytes: number): void {
+    this.#rotating.exempt(bytes);
   }
 
   /** Opens the path. If this fails, the next write tries again. */

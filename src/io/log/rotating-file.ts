@@ -33,6 +33,7 @@ export class RotatingFile extends FileSink {
   readonly #rotation: LogRotation;
   readonly #now: () => Date;
   #mode = 0o600;
+  #exemptBytes = 0;
   /** Chain of background tasks that compress and delete backups, one at a time. */
   #cleanup: Promise<void> = Promise.resolve();
 
@@ -44,13 +45,19 @@ export class RotatingFile extends FileSink {
   }
 
   get roomBytes(): number {
-    return Math.max(0, this.#rotation.maxBytes - this.sizeBytes);
+    return Math.max(0, this.#rotation.maxBytes + this.#exemptBytes - this.sizeBytes);
+  }
+
+  /** Lets the active file grow by this much more before it is rotated. */
+  exempt(bytes: number): void {
+    this.#exemptBytes += bytes;
   }
 
   /** Opens the active file for appending, and creates its directory if necessary. */
   async start(): Promise<void> {
     await mkdir(dirname(this.#path), { recursive: true });
     await this.open(this.#path, this.#mode);
+    if (this.sizeBytes === 0) this.#exemptBytes = 0;
     this.#scheduleCleanup();
   }
 

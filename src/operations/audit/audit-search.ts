@@ -69,7 +69,7 @@ export class AuditSearch {
     if (!this.#passesFilters(record)) return undefined;
     if (keys.length > 0 || inferred) return { record, keys, inferred };
     const isRuledOut = endsLease(record) && this.#lastChange !== undefined;
-    if (record.omittedKeys && !isRuledOut) this.#undecidedRecords++;
+    if ((record.omittedKeys && !isRuledOut) || record.omittedRecords) this.#undecidedRecords++;
     return undefined;
   }
 

@@ -1,4 +1,8 @@
 // Tracks which members and periods the records cover, and warns where records are missing.
+//
+// A member's file of refusals can reach further back than its log of changes, and its last record can
+// have the time of the AuditStop. A record that could come from that file therefore neither extends a
+// period into the past nor counts as the last one before a crash.
 
 import { OperationError } from "../../base/operation-error.ts";
 import type { AuditRecord } from "../../wire/audit-record.ts";
@@ -32,13 +36,22 @@ export class Coverage {
       this.#members.set(member, { from: time, to: time, last: record });
       return;
     }
-    if (operation === "AuditStart" && known.last.operation !== "AuditStop") {
+    if (mayBeDiverted(record)) {
+      if (time > known.to) known.to = time;
+      return;
+    }
+    if (mayBeDiverted(known.last)) known.from = time;
+    else if (operation === "AuditStart" && known.last.operation !== "AuditStop") {
       this.#warn(
-        `${member} crashed or could not write its last lines, so records may be missing between ${known.last.time} and ${time}`,
+        `${member} crashed or could not write its last lines, so records may be missing between ${known.to} and ${time}`,
       );
     }
     if (time > known.to) known.to = time;
     else if (time < known.from) known.from = time;
     known.last = record;
   }
+}
+
+function mayBeDiverted({ result }: AuditRecord): boolean {
+  return result === "refused" || result === "failed" || result === "unknown";
 }

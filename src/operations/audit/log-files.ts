@@ -1,9 +1,10 @@
 // Finds and opens the files of audit logs, which their members may be rotating at the same time.
 
-import { type FileHandle, open, readdir, realpath } from "node:fs/promises";
+import { type FileHandle, open, readdir, realpath, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
+import { refusalsPathOf } from "../../wire/audit-record.ts";
 
 export interface LogFile {
   readonly name: string;
@@ -17,8 +18,8 @@ export type Log = AsyncIterable<LogFile> | Iterable<LogFile>;
 const backupPattern = /^(.*)-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}(\.[^.]*)?$/s;
 
 /**
- * Groups the paths into logs, in which no file occurs twice. An active file brings its backups along,
- * while a backup stands only for itself. A log throws an OperationError if a file cannot be opened.
+ * Groups the paths into logs, in which no file occurs twice. An active file brings along its backups
+ * and its file of refusals, while a backup stands only for itself. A log throws an OperationError if a file cannot be opened.
  */
 export async function findLogs(paths: readonly string[]): Promise<Log[]> {
   const logs = new Map<string, string[]>();
@@ -27,6 +28,11 @@ export async function findLogs(paths: readonly string[]): Promise<Log[]> {
     const path = await realpath(given).catch(() => resolve(given));
     const active = activePathOf(path);
     logs.set(active, [...(logs.get(active) ?? []), path]);
+  }
+  for (const [active, named] of [...logs]) {
+    const refusals = refusalsPathOf(active);
+    if (named.includes(active) && (await stat(refusals).catch(() => undefined))?.isFile())
+      logs.set(refusals, [refusals]);
   }
   return [...logs].map(([active, named]) =>
     named.includes(active) ? openWithBackups(active) : openBackups(named),

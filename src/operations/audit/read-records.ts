@@ -9,6 +9,7 @@ import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import type { AuditRecord } from "../../wire/audit-record.ts";
 import type { Log, LogFile } from "./log-files.ts";
+import { PartJoiner } from "./part-joiner.ts";
 
 export type Warn = (message: string) => void;
 
@@ -82,7 +83,8 @@ async function* readLog(
       const records = parser.push(chunk);
       if (records.length > 0) yield records;
     }
-    parser.report(warn);
+    const rest = parser.finish(warn);
+    if (rest.length > 0) yield rest;
   }
 }
 
@@ -125,6 +127,7 @@ async function peek(chunks: LogFile["chunks"]) {
 class RecordParser {
   readonly #name: string;
   readonly #keyPrefix: string;
+  readonly #joiner = new PartJoiner();
   #partial: Buffer[] = [];
   #partialBytes = 0;
   #lines = 0;
@@ -157,21 +160,27 @@ class RecordParser {
       const record = this.#parse(line.trim());
       if (!record) continue;
       if (!isValid && JSON.stringify(record).includes("\uFFFD")) this.#isUtf8 = false;
-      records.push(record);
+      this.#joiner.push(record, records);
       this.#hasRecords = true;
     }
     return records;
   }
 
-  report(warn: Warn): void {
+  /** Reports the file's faults, and returns a last record that lacks its end. */
+  finish(warn: Warn): AuditRecord[] {
+    const records: AuditRecord[] = [];
+    this.#joiner.flush(records);
     const [name, count, first] = [this.#name, this.#damagedLines, this.#firstDamagedLine];
     if (count === 1) warn(`${name} has 1 damaged line (line ${first})`);
     if (count > 1) warn(`${name} has ${count} damaged lines (the first is line ${first})`);
+    if (this.#joiner.incompleteRecords > 0)
+      warn(`${name} has only some lines of a long record together, so keys may be missing`);
     if (this.#hasText && !this.#hasRecords) warn(`${name} has no audit records`);
     if (!this.#isUtf8)
       warn(
         `${name} is not UTF-8, but perhaps an old code page ("ANSI"), so some keys cannot match`,
       );
+    return records;
   }
 
   #startLine(start: Buffer): void {

@@ -1,6 +1,7 @@
 // Sends numbered writes by hand, to test what one user can do with another's numbers.
 
 import { expect, test } from "vitest";
+import { freePorts } from "../../../test/support/free-ports.mjs";
 import type { RequestStamper } from "../../rpc/grpc/client-types.ts";
 import {
   CopyRefusals,
@@ -58,5 +59,29 @@ test("the audit log records a write once, and no copy that was refused", async (
   expect(await finalRecords(/Put/)).toMatchObject([
     { result: "ok", revision: 2, keys: [{ key: "k" }] },
     { result: "ok", revision: 3, keys: [{ key: "k" }] },
+  ]);
+});
+
+test("another member that returns the first reply records the write as repeated", async () => {
+  const urls = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+  const start = (at: number) =>
+    auditedMember({
+      name: `m${at}`,
+      "listen-peer-urls": urls[at],
+      "initial-advertise-peer-urls": urls[at],
+      "initial-cluster": urls.map((url, other) => `m${other}=${url}`).join(),
+    });
+  const [first, second] = await Promise.all([start(0), start(1)]);
+  const [caller, resender] = [first.fixture.caller(), second.fixture.caller()];
+  // A linearizable read waits for a leader.
+  await expect.poll(() => caller.get("k")).toBe("ok");
+  expect(await put(caller, 1, "1")).toBe("after nothing");
+  expect(await put(resender, 1, "1", { isResend: true })).toBe("after nothing");
+  expect(await put(caller, 2, "2")).toBe("after 1");
+  const write = { revision: 2, keys: [{ action: "put", key: "k" }] };
+  expect(await second.finalRecords(/Put/)).toMatchObject([{ ...write, result: "repeated" }]);
+  expect(await first.finalRecords(/Put/)).toMatchObject([
+    { ...write, result: "ok" },
+    { revision: 3, result: "ok" },
   ]);
 });

@@ -7,11 +7,19 @@ import { type LogOutput, stallMs } from "../../io/log/log-output.ts";
 import { LogOutputs } from "../../io/log/log-outputs.ts";
 import { writeRest } from "../../io/log/process-outputs.ts";
 import { RetryingFile } from "../../io/log/retrying-file.ts";
+import type { LogRotation } from "../../io/log/rotating-file.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { AuditLog } from "../api/audit/audit-log.ts";
+import { refusalsPathOf } from "../../wire/audit-record.ts";
+import { AuditLog, closeMs } from "../api/audit/audit-log.ts";
 import { ConfigError } from "../config/config-error.ts";
+import { defaultAuditBackups } from "../config/flags/log-flags.ts";
 import type { AuditSettings } from "../config/log-settings.ts";
+
+interface OpenFile {
+  readonly sink: RetryingFile;
+  readonly output: LogOutput;
+}
 
 export class MemberAudit {
   readonly log: AuditLog;
@@ -19,7 +27,8 @@ export class MemberAudit {
   readonly #logger: Logger;
   readonly #clock: Clock;
   readonly #outputs: LogOutputs;
-  #file: { readonly sink: RetryingFile; readonly output: LogOutput } | undefined;
+  #file: OpenFile | undefined;
+  #refusals: OpenFile | undefined;
 
   constructor(settings: AuditSettings, member: string, log: Logger, clock: Clock) {
     this.#settings = settings;
@@ -42,11 +51,7 @@ export class MemberAudit {
   async open(): Promise<void> {
     const { output: path, rotation } = this.#settings;
     if (path === "stdout" || path === "stderr") return this.log.start(this.#stream(path));
-    const onFailure = (error: unknown) =>
-      this.#logger.error(`cannot write the audit log ${path}; its records wait in memory`, {
-        error: errorText(error),
-      });
-    const sink = new RetryingFile({ path, rotation }, { clock: this.#clock, onFailure });
+    const sink = this.#sinkAt(path, rotation);
     const opening = sink.open().catch((error: NodeJS.ErrnoException) => {
       if (error.code === "ENOSPC" || error.code === "EDQUOT") return;
       throw new ConfigError(`cannot open ${path} for --audit-log: ${errorText(error)}`, {
@@ -55,19 +60,58 @@ export class MemberAudit {
     });
     await waitAtMost(this.#clock, stallMs, opening);
     this.#file = { sink, output: this.#outputs.add(path, sink, opening) };
-    this.log.start(this.#file.output);
+    this.log.start(this.#file.output, {
+      get maxBytes() {
+        return sink.isRotated ? rotation.maxBytes : undefined;
+      },
+      exempt: (bytes) => sink.exempt(bytes),
+      refusals: () => {
+        this.#refusals ??= this.#openRefusals();
+        return this.#refusals.output;
+      },
+    });
     if (this.#outputs !== this.#logger.outputs) process.on("exit", this.#onExit);
   }
 
   async close(): Promise<void> {
-    const file = this.#file;
     process.off("exit", this.#onExit);
-    file?.sink.stop();
-    await this.log.close();
-    void file?.output.whenIdle().then(() => {
-      file.sink.close();
-      this.#outputs.remove(file.output);
+    this.#file?.sink.stop();
+    // This call records the last calls before it returns, and may open the second file for them.
+    const closing = this.log.close();
+    const refusals = this.#refusals;
+    refusals?.sink.stop();
+    await Promise.all([
+      closing,
+      refusals && waitAtMost(this.#clock, closeMs, refusals.output.whenIdle()),
+    ]);
+    for (const file of [this.#file, refusals]) {
+      void file?.output.whenIdle().then(() => {
+        file.sink.close();
+        this.#outputs.remove(file.output);
+      });
+    }
+  }
+
+  /** Its files take a tenth of the log's space, and are limited even if the log keeps all backups. */
+  #openRefusals(): OpenFile {
+    const { output, rotation } = this.#settings;
+    const path = refusalsPathOf(output);
+    const sink = this.#sinkAt(path, {
+      ...rotation,
+      maxBytes: Math.floor(rotation.maxBytes / 10),
+      maxBackups: rotation.maxBackups || defaultAuditBackups,
     });
+    // The first write opens the file again if this fails, and reports the cause.
+    const opening = sink.open().catch(() => {});
+    return { sink, output: this.#outputs.add(path, sink, opening) };
+  }
+
+  #sinkAt(path: string, rotation: LogRotation): RetryingFile {
+    const onFailure = (error: unknown) =>
+      this.#logger.error(`cannot write the audit log ${path}; its records wait in memory`, {
+        error: errorText(error),
+      });
+    return new RetryingFile({ path, rotation }, { clock: this.#clock, onFailure });
   }
 
   /** Saves the last records of an embedded member whose program exits without closing it. */

@@ -1,12 +1,11 @@
 // Selects the fields of an administrative request that the audit log shows. Only the fields that are
 // listed here appear, so a password or any field that is added later stays out.
 
-import { isUtf8 } from "node:buffer";
 import { asBuffer } from "../../../base/bytes.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { type Permission, Permission_Type } from "../../../wire/generated/auth.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
-import { maxKeyBytes, maxTextLength } from "./record-writer.ts";
+import { keyJsonOf, maxKeyBytes, shortened } from "./record-lines.ts";
 
 type Fields = Record<string, unknown>;
 
@@ -16,6 +15,7 @@ const requestTypes: ReadonlyMap<string, { decode(bytes: Uint8Array): object }> =
     .map(({ name, requestType }) => [name, requestType]),
 );
 const maxUrls = 16;
+const maxUrlBytes = 512;
 
 /** Returns undefined if the request has no such field. Throws a StatusError if it is malformed. */
 export function adminFieldsOf(
@@ -36,7 +36,7 @@ function shownEntries(method: string, message: object): [string, unknown][] {
       case "user":
       case "role":
       case "version":
-        return [[name, (value as string).slice(0, maxTextLength)]];
+        return [[name, shortened(value as string)]];
       case "revision":
       case "physical":
       case "isLearner":
@@ -51,7 +51,7 @@ function shownEntries(method: string, message: object): [string, unknown][] {
       case "rangeEnd": {
         const bytes = asBuffer(value as Uint8Array).subarray(0, maxKeyBytes);
         return [
-          isUtf8(bytes) ? [name, bytes.toString()] : [`${name}Base64`, bytes.toString("base64")],
+          keyJsonOf(bytes) ? [name, bytes.toString()] : [`${name}Base64`, bytes.toString("base64")],
         ];
       }
       case "perm":
@@ -75,5 +75,5 @@ function nameIn(enumeration: object, value: unknown): unknown {
 }
 
 function withoutCredentials(url: string): string {
-  return url.replace(/^(\w+:\/\/)?.*@/s, "$1").slice(0, maxTextLength);
+  return shortened(url.replace(/^(\w+:\/\/)?.*@/s, "$1"), maxUrlBytes);
 }

@@ -6,12 +6,14 @@ import { Random } from "../../../base/random.ts";
 import { LogOutputs } from "../../../io/log/log-outputs.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { AuditRecord } from "../../../wire/audit-record.ts";
+import { ConnectionOrigins } from "../call-origin.ts";
 import { AuditLog, batchMs } from "./audit-log.ts";
+import { maxAllowanceBytes, summaryIntervalMs } from "./refusal-share.ts";
 
 const maxQueuedBytes = 4096;
 
 /** Returns a log whose output finishes a write only when `drain` is called. */
-function slowLog(isFailing = () => false) {
+function slowLog(isFailing = () => false, queueBytes = maxQueuedBytes) {
   const [clock, registry] = [new ManualClock(), new MetricRegistry()];
   const written: AuditRecord[] = [];
   const waiting: (() => void)[] = [];
@@ -22,17 +24,25 @@ function slowLog(isFailing = () => false) {
   };
   const sink = { write, descriptor: undefined, usesThreadPool: false };
   const output = new LogOutputs(clock, { write() {} }).add("audit", sink);
-  const log = new AuditLog({ member: "m", maxQueuedBytes }, { clock, log: silentLogger });
+  const log = new AuditLog(
+    { member: "m", maxQueuedBytes: queueBytes },
+    { clock, log: silentLogger },
+  );
   log.start(output);
   AuditLog.register(registry, log);
   const record = (revision: number) => {
     log.writer.beginCall("Put", undefined, "ok", "", revision);
     log.writer.end();
   };
+  const refuse = (host = "10.0.0.1") => {
+    const origin = new ConnectionOrigins("grpc", { address: `${host}:1` }).of([], undefined);
+    log.writer.beginCall("Put", origin, "refused", "denied", 1);
+    log.writer.end();
+  };
   const drain = async () => {
     for (; waiting.length > 0; await turn()) waiting.shift()?.();
   };
-  return { clock, registry, written, output, log, record, drain };
+  return { clock, registry, written, output, log, record, refuse, drain };
 }
 
 test.each([1, 2, 3])(
@@ -85,4 +95,47 @@ test("a stream that fails for a while gets one gap with all lost records", async
     { revision: 11 },
     { revision: 12 },
   ]);
+});
+
+test("refusals leave the queue of a hung output to changes", async () => {
+  const { clock, log, record, refuse, drain, written } = slowLog();
+  for (let revision = 0; revision < 20; revision++) {
+    for (let count = 0; count < 3; count++) refuse();
+    record(revision);
+    clock.advance(batchMs);
+  }
+  log.stop(true);
+  await drain();
+  expect(written.filter(({ result }) => result === "ok")).toHaveLength(20);
+});
+
+test("a stream gets the sums of a flood by caller, and details again after changes or a wait", async () => {
+  const { clock, record, refuse, drain, written } = slowLog(undefined, 32 << 20);
+  const pass = async (ms: number) => {
+    clock.advance(ms);
+    await drain();
+    return written.splice(0);
+  };
+  for (let count = 0; count < 10_000; count++) refuse();
+  for (let host = 0; host < 50; host++) refuse(`10.0.1.${host}`);
+  const flood = await pass(1000);
+  expect(JSON.stringify(flood).length).toBeLessThan(1.02 * maxAllowanceBytes);
+  const sums = flood.filter(({ operation }) => operation === "AuditSummary");
+  const listed = flood.filter(({ result }) => result === "refused").length;
+  expect(sums.map(({ caller, omittedRecords }) => [caller?.address, omittedRecords])).toEqual([
+    ["10.0.0.1:1", 10_000 - listed],
+    ...Array.from({ length: 9 }, (_, host) => [`10.0.1.${host}:1`, 1]),
+    [undefined, 41],
+  ]);
+  refuse();
+  expect(await pass(1000)).toEqual([]);
+  for (let revision = 0; revision < 30; revision++) record(revision);
+  await pass(batchMs);
+  refuse();
+  expect(await pass(summaryIntervalMs)).toMatchObject([
+    { result: "refused" },
+    { omittedRecords: 1 },
+  ]);
+  refuse();
+  expect(await pass(summaryIntervalMs)).toMatchObject([{ result: "refused" }]);
 });

@@ -13,7 +13,10 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { settlesWithin } from "../../../io/time/delay.ts";
 import type { AuditRecord } from "../../../wire/audit-record.ts";
 import type { AuditState } from "../../../wire/repair-report.ts";
-import { jsonOf, RecordWriter } from "./record-writer.ts";
+import type { CallOrigin } from "../call-origin.ts";
+import { jsonOf } from "./record-lines.ts";
+import { RecordWriter } from "./record-writer.ts";
+import { type AuditFile, RefusalShare } from "./refusal-share.ts";
 
 export interface AuditLogOptions {
   readonly member: string;
@@ -30,7 +33,9 @@ export interface AuditLogDependencies {
 export const batchMs = 50;
 const batchBytes = 64 * 1024;
 const gapRetryMs = 1000;
-const closeMs = 2000;
+export const closeMs = 2000;
+/** Refusals stay out of a queue that is fuller than this, and leave the rest to changes. */
+const refusalQueueShare = 1 / 32;
 
 interface Gap {
   lostRecords: number;
@@ -45,6 +50,7 @@ export class AuditLog {
   readonly #member: string;
   readonly #maxQueuedBytes: number;
   readonly #dependencies: AuditLogDependencies;
+  readonly #refusals: RefusalShare;
   #output: LogOutput | undefined;
   #timer: Timer | undefined;
   #batchStartMs = 0;
@@ -61,12 +67,20 @@ export class AuditLog {
     this.#member = options.member;
     this.#maxQueuedBytes = options.maxQueuedBytes ?? 32 * 1024 * 1024;
     this.#dependencies = dependencies;
-    const onRecord = () => this.#onRecord();
-    this.writer = new RecordWriter(options.member, { clock: dependencies.clock, onRecord });
+    this.#refusals = new RefusalShare({
+      ...dependencies,
+      writeSummary: (records) => this.#writeSummary(records),
+    });
+    this.writer = new RecordWriter(options.member, {
+      clock: dependencies.clock,
+      onRecord: () => this.#onRecord(),
+      admitRefusal: (record, origin) => this.#admitRefusal(record, origin),
+    });
   }
 
   /** Call this before the member serves. The ordinary log may share `output`, and keeps its room. */
-  start(output: LogOutput): void {
+  start(output: LogOutput, file?: AuditFile): void {
+    this.#refusals.file = file;
     this.#output = output;
     this.#writtenStartMs = this.#dependencies.clock.wallNow();
     this.#droppedLines = output.state.droppedLines;
@@ -87,12 +101,17 @@ export class AuditLog {
     registry.counter(
       "portal_audit_records_total",
       "Records of the audit log, including lost ones.",
-      () => (audit ? audit.#records : 0),
+      () => (audit ? audit.#records + audit.#refusals.excess : 0),
     );
     registry.counter(
       "portal_audit_lost_records_total",
       "Audit records that were lost because the output was full or slow.",
       () => (audit ? audit.#lostRecords : 0),
+    );
+    registry.counter(
+      "portal_audit_excess_refusals_total",
+      "Refused and failed calls beyond their share of the audit log, which are in its second file or only counted.",
+      () => (audit ? audit.#refusals.excess : 0),
     );
     registry.gauge(
       "portal_audit_queued_bytes",
@@ -104,6 +123,7 @@ export class AuditLog {
   /** Queues the remaining records, and an AuditStop if the caller knows that none is missing. */
   stop(isComplete: boolean): void {
     this.settleCalls();
+    this.#refusals.stop();
     this.#flush();
     this.#timer?.cancel();
     this.#markGap();
@@ -133,6 +153,19 @@ export class AuditLog {
     if (this.writer.length >= batchBytes) this.#flush();
   }
 
+  #admitRefusal(record: Buffer, origin: CallOrigin | undefined): boolean {
+    if (this.#output === undefined) return true;
+    const hasRoom = this.#output.queuedBytes < refusalQueueShare * this.#maxQueuedBytes;
+    return this.#refusals.admit(record, origin, hasRoom);
+  }
+
+  #writeSummary(records: readonly Omit<AuditRecord, "time" | "member">[]): boolean {
+    this.#flush();
+    if (this.#gap) return false;
+    for (const record of records) this.#mark(record);
+    return true;
+  }
+
   readonly #flush = (): void => {
     const { records } = this.writer;
     const batch = this.writer.take();
@@ -143,10 +176,12 @@ export class AuditLog {
     // A gap lasts until half of the queue is free, so that a slow output has few of them.
     if (output.queuedBytes < this.#maxQueuedBytes / (this.#gap ? 2 : 1)) {
       this.#markGap();
+      this.#refusals.onBatch(batch.length);
       if (records > 0) output.write(batch);
       this.#writtenStartMs = this.#batchStartMs;
       return;
     }
+    this.#refusals.onBatch(0);
     this.#lose(records, this.#batchStartMs);
     this.#timer = this.#dependencies.clock.setTimer(gapRetryMs, this.#flush, { unref: true });
   };
@@ -189,6 +224,8 @@ export class AuditLog {
 
   #mark(fields: Omit<AuditRecord, "time" | "member">, atMs = this.#dependencies.clock.wallNow()) {
     const record = { time: new Date(atMs).toISOString(), member: this.#member, ...fields };
-    this.#output?.write(`${jsonOf(record)}\n`);
+    const line = Buffer.from(`${jsonOf(record)}\n`);
+    if (fields.operation === "AuditSummary") this.#refusals.file?.exempt(line.length);
+    this.#output?.write(line);
   }
 }

@@ -30,7 +30,7 @@ export interface CallAuditOptions extends RequestKeysOptions {
 export interface CallAuditDependencies {
   readonly log: AuditLog;
   readonly replica: Pick<Replica, "store" | "lessor">;
-  readonly callers: Pick<Callers, "nameOf">;
+  readonly callers: Pick<Callers, "isEnabled" | "nameOf">;
   readonly clock: Clock;
 }
 
@@ -156,6 +156,9 @@ export class CallAudit {
   ): void {
     const writer = this.#writer;
     writer.beginCall(call.operation, origin, result, error, revision);
+    // A client without credentials can cause this result at will, by hanging up.
+    if (result === "unknown" && !origin.caller.user && this.#dependencies.callers.isEnabled)
+      writer.markRefusal(origin);
     let isWanted = true;
     try {
       isWanted = call.request === undefined || this.#describe(call, call.request, result, reply);

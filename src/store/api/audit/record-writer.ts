@@ -4,24 +4,35 @@
 // writer copies bytes instead, and encodes each operation and each caller only once. Every
 // text that is not plain ASCII goes through `JSON.stringify`, and controls are escaped for terminals.
 
-import { isUtf8 } from "node:buffer";
 import { unescape as percentDecode } from "node:querystring";
-import { escapeControls } from "../../../base/text/escape-controls.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { AuditCaller, AuditKey } from "../../../wire/audit-record.ts";
 import type { CallOrigin } from "../call-origin.ts";
 import type { CallResult } from "../call-result.ts";
+import {
+  cutRefusal,
+  divideRecord,
+  jsonOf,
+  keyJsonOf,
+  maxKeyBytes,
+  maxLineBytes,
+  maxRefusalBytes,
+  maxTextLength,
+  recordEndBytes,
+  shortened,
+} from "./record-lines.ts";
 
 export interface RecordWriterDependencies {
   readonly clock: Pick<Clock, "wallNow">;
   /** Called after each complete record. */
   readonly onRecord: () => void;
+  /** Returns false to discard the record of a refusal. The bytes are valid only during the call. */
+  readonly admitRefusal?: (record: Buffer, origin: CallOrigin | undefined) => boolean;
 }
 
-export const maxKeyBytes = 4096;
-export const maxTextLength = 256;
 /** Anonymous clients can cause such records, so they must stay small. */
-const maxRejectedKeys = 16;
+const maxRefusalKeys = 16;
+const unlimitedKeys = 0x3fff_ffff;
 /** The operation of a refused HTTP request has a path that its client has chosen. */
 const maxHeads = 128;
 const initialBytes = 128 * 1024;
@@ -44,8 +55,10 @@ export class RecordWriter {
   #buffer = Buffer.allocUnsafe(initialBytes);
   #at = 0;
   #keys = 0;
-  #maxKeys = 0;
+  #maxKeys = unlimitedKeys;
   #omittedKeys = 0;
+  /** The caller of the open record, if that is a refusal. */
+  #refused: CallOrigin | undefined;
   /** The start of the last record of each operation, and the time in it. */
   readonly #heads = new Map<string, { readonly bytes: Buffer; timeMs: number }>();
 
@@ -68,15 +81,24 @@ export class RecordWriter {
   ): void {
     this.#at = this.length;
     this.#keys = this.#omittedKeys = 0;
-    this.#maxKeys = result === "refused" || result === "failed" ? maxRejectedKeys : 0x3fff_ffff;
+    this.#maxKeys = unlimitedKeys;
     this.#bytes(this.#headOf(operation));
     if (origin) {
       origin.json ??= Buffer.from(`,"caller":${jsonOf(auditCallerOf(origin))}`);
       this.#bytes(origin.json);
     }
     if (result === "ok") this.#bytes(okResult);
-    else this.#text(`,"result":"${result}","error":${jsonOf(shortened(error))},"revision":`);
+    else {
+      this.#text(`,"result":"${result}","error":${jsonOf(shortened(error))},"revision":`);
+      if (result === "refused" || result === "failed") this.markRefusal(origin);
+    }
     this.#number(revision);
+  }
+
+  /** Makes the open record a refusal (refusal-share.ts). Its keys must not have been added yet. */
+  markRefusal(origin: CallOrigin | undefined): void {
+    this.#maxKeys = maxRefusalKeys;
+    this.#refused = origin;
   }
 
   field(name: "request", value: unknown): void {
@@ -120,9 +142,11 @@ export class RecordWriter {
   }
 
   end(): void {
-    if (this.#keys > 0) this.#ascii("}]");
+    if (this.#keys > 1) this.#endKeys();
+    else if (this.#keys > 0) this.#ascii("}]");
     if (this.#omittedKeys > 0) this.#ascii(`,"omittedKeys":${this.#omittedKeys}`);
     this.#ascii("}\n");
+    if (this.#maxKeys === maxRefusalKeys && !this.#admitRefusal()) return;
     this.length = this.#at;
     this.records++;
     this.#dependencies.onRecord();
@@ -134,6 +158,30 @@ export class RecordWriter {
     if (this.#buffer.length > initialBytes) this.#buffer = Buffer.allocUnsafe(initialBytes);
     this.length = this.records = 0;
     return records;
+  }
+
+  /** Closes a list of several keys, and makes the record fit its limit. */
+  #endKeys(): void {
+    this.#ascii("}");
+    const isRefusal = this.#maxKeys === maxRefusalKeys;
+    if (this.#at - this.length < (isRefusal ? maxRefusalBytes : maxLineBytes) - recordEndBytes)
+      return this.#ascii("]");
+    const record = this.#buffer.toString("latin1", this.length, this.#at);
+    if (isRefusal) {
+      const { length, keys } = cutRefusal(record);
+      this.#at = this.length + length;
+      this.omitKeys(keys);
+      return this.#ascii("]");
+    }
+    const { text, parts } = divideRecord(record);
+    this.#at = this.length;
+    this.#bytes(Buffer.from(text, "latin1"));
+    this.#ascii(parts > 1 ? `],"part":${parts}` : "]");
+  }
+
+  #admitRefusal(): boolean {
+    const record = this.#buffer.subarray(this.length, this.#at);
+    return this.#dependencies.admitRefusal?.(record, this.#refused) ?? true;
   }
 
   #headOf(operation: string): Buffer {
@@ -173,7 +221,8 @@ export class RecordWriter {
   }
 
   #escapedKeyText(key: Buffer): void {
-    this.#text(isUtf8(key) ? `":${jsonOf(key.toString())}` : `Base64":"${key.toString("base64")}"`);
+    const json = keyJsonOf(key);
+    this.#text(json ? `":${json}` : `Base64":"${key.toString("base64")}"`);
   }
 
   /** Converting a new number to a string would take longer, because V8 caches the result. */
@@ -211,23 +260,14 @@ export class RecordWriter {
   }
 }
 
-/** Returns JSON that is safe to print in a terminal. */
-export function jsonOf(value: unknown): string {
-  return escapeControls(JSON.stringify(value));
-}
-
 function auditCallerOf(origin: CallOrigin): AuditCaller {
   const { caller, address, protocol, onBehalfOf, onBehalfOfAddress } = origin;
   return {
-    name: caller.name,
+    name: shortened(caller.name),
     address,
     library: caller.library,
     protocol,
     ...(onBehalfOf && { onBehalfOf: shortened(percentDecode(onBehalfOf)) }),
     ...(onBehalfOfAddress && { onBehalfOfAddress: shortened(percentDecode(onBehalfOfAddress)) }),
   };
-}
-
-function shortened(text: string): string {
-  return text.slice(0, maxTextLength);
 }

@@ -3,7 +3,9 @@
 // contains a plaintext password. Passwords and tokens are never logged.
 
 import type { Logger } from "../../../base/log/logger.ts";
+import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import type { CallContext } from "../../../rpc/grpc/server-types.ts";
 import type { MessageType } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors, isEtcdError, outOfService, toStatusError } from "../../../wire/errors.ts";
@@ -55,6 +57,7 @@ const noPasswordUser = "auth: authentication failed, password was given for no p
  * login.
  */
 const maxAttempts = 10;
+const maxLoggedNameLength = 256;
 const { methods } = rpc.AuthDefinition;
 
 export class AuthService implements Handlers {
@@ -65,6 +68,8 @@ export class AuthService implements Handlers {
    * users exist.
    */
   #dummyHash: Promise<string> | undefined;
+  /** In a container, these lines share their output with the audit log, which they must not displace. */
+  readonly #failures = new RateLimitedLogger({ maxLines: 10, periodMs: 60_000 }, systemClock);
 
   constructor(options: AuthServiceOptions, dependencies: AuthServiceDependencies) {
     this.#options = options;
@@ -85,8 +90,16 @@ export class AuthService implements Handlers {
       this.#logIn(request, requesterOf(call), propose).catch((error: unknown) => {
         const isExcused =
           isEtcdError(error, outOfService) || isEtcdError(error, EtcdErrors.authNotEnabled);
-        if (error instanceof StatusError && !isExcused)
-          log.warn("invalid authentication was requested", { user: request.name, error });
+        if (error instanceof StatusError && !isExcused) {
+          const user = request.name.slice(0, maxLoggedNameLength);
+          this.#failures.log((suppressed) =>
+            log.warn("invalid authentication was requested", {
+              user,
+              error,
+              ...(suppressed > 0 && { suppressed }),
+            }),
+          );
+        }
         throw error;
       });
     // This member's users may be outdated, so the failure of a relayed login is not final.

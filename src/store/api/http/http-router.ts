@@ -2,8 +2,10 @@
 // gateway. It enforces etcd's host whitelist and CORS rules.
 
 import type { Logger } from "../../../base/log/logger.ts";
+import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
 import { type MetricRegistry, metricsContentType } from "../../../base/metrics/metric-registry.ts";
 import { hostOf } from "../../../base/text/address.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import type { CertificateReport } from "../../../wire/certificate-report.ts";
 import { repairReportPath } from "../../../wire/repair-report.ts";
@@ -57,11 +59,15 @@ export interface HttpRouterOptions {
   readonly hostWhitelist: readonly string[];
 }
 
+const maxLoggedHostLength = 256;
+
 export class HttpRouter {
   /** The handler for `--listen-metrics-urls`, which serves only metrics and health. */
   readonly metrics: HttpHandler;
   readonly #options: HttpRouterOptions;
   readonly #clientEndpoints: ReadonlyMap<string, Endpoint>;
+  /** In a container, these lines share their output with the audit log, which they must not displace. */
+  readonly #rejections = new RateLimitedLogger({ maxLines: 10, periodMs: 60_000 }, systemClock);
 
   constructor(options: HttpRouterOptions) {
     this.#options = options;
@@ -104,7 +110,12 @@ export class HttpRouter {
     const authority = request.headers.host ?? request.headers[":authority"] ?? "";
     const host = hostOf(authority);
     if (!request.secure && !allows(this.#options.hostWhitelist, host)) {
-      log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
+      this.#rejections.log((suppressed) =>
+        log.warn("rejecting HTTP request to prevent DNS rebinding attacks", {
+          host: host.slice(0, maxLoggedHostLength),
+          ...(suppressed > 0 && { suppressed }),
+        }),
+      );
       return refuse(421, unknownHostText(host));
     }
     if (isMalformed) return refuse(400, isForGateway ? "invalid URL escape" : "400 Bad Request");
