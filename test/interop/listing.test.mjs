@@ -70,7 +70,7 @@ describe.each(serverKinds)("%s", (kind) => {
       entries: [{ kind: "folder", key: "/r/big/", keys: 1_000, bytes: 13_000 }],
       others: { entries: 5 },
       total: { keys: 1_005 },
-      database: { otherLiveBytes: 9 },
+      database: { hasHistory: true },
     });
     expect((await run("du", "\\xff")).out).toContain("other keys, history and overhead");
     for (const bad of [["a", "b"], ["a\\q"], ["--separator="], ["--limit=0"]]) {
@@ -92,7 +92,7 @@ describe.each(serverKinds)("%s", (kind) => {
     expect((await run("cluster", "health")).out).toContain("`portal du`");
     expect((await run("ls")).out).toBe("app/\n");
     const { out } = await run("du");
-    expect(out).toMatch(/100 kB +live data/);
+    expect(out).toMatch(/100 kB +1 +[\d.]+ MB +app\/\n.*100 kB +live data/s);
     await run(.../MB +history and storage overhead +`portal (.*)`/.exec(out)[1].split(" "));
     expect((await run("du")).out).toContain("the history is compacted already");
     await run("defrag", "--cluster");
@@ -123,6 +123,7 @@ describe.each(serverKinds)("%s", (kind) => {
     );
     for (const name of ["a/1", "a/10", "a/2", "a/3", "b/1", "c/1", "c/2", "d/1", "z"])
       await client.put(name, "");
+    for (const name of ["b/1", "c/2"]) await client.put(name, "");
     const { auth } = client;
     for (const name of ["root", "ann"]) {
       await auth.userAdd(name, { password: "pw" });
@@ -155,7 +156,11 @@ describe.each(serverKinds)("%s", (kind) => {
       const err = "Only the keys that you may read are included.\n";
       expect(await run("ls", ...login)).toEqual({ code: 0, out: "a/\nc/\nz\n", err });
       expect((await run("ls", "a/", ...login)).out).toBe("a/1\na/3\n");
-      expect(await json("du", ...login)).toMatchObject({ isRestricted: true, total: { keys: 5 } });
+      expect(await json("du", ...login)).toMatchObject({
+        isRestricted: true,
+        total: { keys: 5, historyBytes: 3 },
+        history: { isComplete: true },
+      });
       expect((await run("du", "c/", ...login)).out).toContain("other keys, history and overhead");
       expect(await run("ls", "b/", ...login)).toMatchObject({
         code: 1,

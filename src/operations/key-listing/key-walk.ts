@@ -10,6 +10,7 @@ import type { Client } from "../../client/client.ts";
 import { hasReason, isCompacted, PortalError } from "../../client/errors.ts";
 import { isOpenEnded, keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
 import type { KeyValue } from "../../client/kv/key-value.ts";
+import type { KeySpan } from "../key-files/stored-code.ts";
 import { scanKeys } from "./scan-keys.ts";
 
 export interface KeyWalkOptions {
@@ -57,16 +58,27 @@ export class KeyWalk {
 
   /** Yields the keys in chunks that are not empty. A walk can be read once. */
   async *chunks(keysOnly: boolean): AsyncGenerator<readonly KeyValue[], void> {
-    const whole = { from: this.#cursor, to: boundOf(prefixEnd(this.prefix)) };
+    const whole = this.#rest;
     try {
       yield* this.#read(whole, keysOnly);
     } catch (error) {
-      const { user } = this.#options;
-      if (!user || !hasReason(error, "permissionDenied")) throw error;
-      const spans = await readableSpans(this.#client, user, whole);
-      if (spans.length === 0) throw error;
-      this.isRestricted = true;
-      for (const span of spans) yield* this.#read(span, keysOnly);
+      for (const span of await this.#restrict(whole, error)) yield* this.#read(span, keysOnly);
+    }
+  }
+
+  /** Returns the disjoint ranges that the walk has yet to read, and the store's current revision. */
+  async readableSpans(): Promise<{ spans: KeySpan[]; revision: number }> {
+    const { kv } = this.#client;
+    const whole = keySpanOf(this.#rest);
+    try {
+      // A server checks the permission before the revision, so this call visits no key.
+      await kv.count(whole, { revision: Number.MAX_SAFE_INTEGER }).catch((error) => {
+        if (!hasReason(error, "futureRevision")) throw error;
+      });
+      return { spans: [whole], revision: (await kv.count(whole.from)).revision };
+    } catch (error) {
+      const spans = (await this.#restrict(this.#rest, error)).map(keySpanOf);
+      return { spans, revision: (await kv.count(spans[0]!.from)).revision };
     }
   }
 
@@ -75,9 +87,23 @@ export class KeyWalk {
     this.#cursor = boundOf(prefixEnd(prefix));
   }
 
+  get #rest(): Span {
+    return { from: this.#cursor, to: boundOf(prefixEnd(this.prefix)) };
+  }
+
+  /** Returns the readable parts of a span whose read has failed, or throws that error. */
+  async #restrict(whole: Span, error: unknown): Promise<Span[]> {
+    const { user } = this.#options;
+    if (!user || !hasReason(error, "permissionDenied")) throw error;
+    const spans = await permittedSpans(this.#client, user, whole);
+    if (spans.length === 0) throw error;
+    this.isRestricted = true;
+    return spans;
+  }
+
   async *#read(span: Span, keysOnly: boolean): AsyncGenerator<readonly KeyValue[], void> {
     const { timeoutMs } = this.#options;
-    const to = latin1Bytes(span.to === afterAllKeys ? "\0" : span.to);
+    const { to } = keySpanOf(span);
     if (this.#cursor < span.from) this.#cursor = span.from;
     let failures = 0;
     while (this.#cursor < span.to) {
@@ -124,10 +150,10 @@ function isResumable(error: unknown): boolean {
 }
 
 /**
- * Returns the parts of `whole` that the user may read, ordered by their starts. They can overlap.
+ * Returns the parts of `whole` that the user may read, in order and without overlaps.
  * The store lets every user read their own account and roles.
  */
-async function readableSpans({ auth }: Client, user: string, whole: Span): Promise<Span[]> {
+async function permittedSpans({ auth }: Client, user: string, whole: Span): Promise<Span[]> {
   const spans: Span[] = [];
   for (const role of (await auth.userGet(user)).roles) {
     for (const { type, key, rangeEnd } of (await auth.roleGet(role)).permissions) {
@@ -137,7 +163,17 @@ async function readableSpans({ auth }: Client, user: string, whole: Span): Promi
       if (type !== "write" && from < to) spans.push({ from, to });
     }
   }
-  return spans.sort((a, b) => (a.from < b.from ? -1 : 1));
+  const merged: Span[] = [];
+  for (const span of spans.sort((a, b) => (a.from < b.from ? -1 : 1))) {
+    const last = merged.at(-1);
+    if (!last || span.from > last.to) merged.push(span);
+    else if (span.to > last.to) merged[merged.length - 1] = { from: last.from, to: span.to };
+  }
+  return merged;
+}
+
+function keySpanOf({ from, to }: Span): KeySpan {
+  return { from: latin1Bytes(from), to: latin1Bytes(to === afterAllKeys ? "\0" : to) };
 }
 
 function boundOf(rangeEnd: Uint8Array): string {

@@ -77,13 +77,19 @@ function addToSubfolder(
 ): Subfolder | undefined {
   let subfolder = previous;
   if (!subfolder || !hasAt(key, 0, subfolder.key)) {
-    const at = asBuffer(key).indexOf(separator, entry.key.length + 1);
-    if (at === -1) return undefined;
-    subfolder = { key: new Uint8Array(key.subarray(0, at + separator.length)), bytes: 0 };
+    const prefix = subfolderOf(entry.key, key, separator);
+    if (!prefix) return undefined;
+    subfolder = { key: new Uint8Array(prefix), bytes: 0 };
   }
   subfolder.bytes += key.length + value.length;
   if (subfolder.bytes > (entry.largest?.bytes ?? 0)) entry.largest = subfolder;
   return subfolder;
+}
+
+/** Returns the folder directly inside `folder` that contains `key`, if any. */
+export function subfolderOf(folder: Uint8Array, key: Uint8Array, separator: Uint8Array) {
+  const at = asBuffer(key).indexOf(separator, folder.length + 1);
+  return at === -1 ? undefined : key.subarray(0, at + separator.length);
 }
 
 /**
@@ -91,7 +97,7 @@ function addToSubfolder(
  * example, "app/users/7" under "app/" is in "app/users/". A separator at the start of a name is part
  * of that name.
  */
-function folderRule(prefix: Uint8Array, separator: Uint8Array) {
+export function folderRule(prefix: Uint8Array, separator: Uint8Array) {
   const isNameStart =
     prefix.length === 0 || equalBytes(prefix.subarray(-separator.length), separator);
   return (key: Uint8Array): Uint8Array | undefined => {

@@ -28,12 +28,16 @@ export function duCommand(cli: Cli, program: Command): Command {
     usage: "du [prefix]",
     arguments: { prefix: "count only the keys that start with this text" },
     summary: "Show which keys fill the store",
-    details: `Shows the keys and bytes below each entry of one level, largest first, and compares them with the size of the database. It reads every value under the prefix. ${aboutPrefix}`,
+    details: `Shows the keys, bytes and history below each entry of one level, largest first, and compares them with the size of the database. It reads every value under the prefix, and replays their history for up to 10 s or --command-timeout. ${aboutPrefix}`,
     examples: ["portal du", "portal du /registry/", "portal du /registry/ --limit 100 -w json"],
     load: async () => (await import("../../key-listing/du-run.ts")).runDu,
   });
   const aboutLimit = "show this many entries, and the sum of the others";
-  return addLevelFlags(command).option("--limit <count>", aboutLimit, integerOption("limit"), 20);
+  const aboutRevisions =
+    "measure the history of only this many newest revisions (default: all, or 20000 on etcd)";
+  return addLevelFlags(command)
+    .option("--limit <count>", aboutLimit, integerOption("limit"), 20)
+    .option("--revisions <count>", aboutRevisions, integerOption("revisions"));
 }
 
 function addLevelFlags(command: Command): Command {
