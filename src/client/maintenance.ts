@@ -150,6 +150,8 @@ export interface MemberLoad {
   readonly callers: readonly CallerLoad[];
   /** True if the user lacks the root role, and so gets only its own calls. */
   readonly onlyOwn: boolean;
+  /** True if the prefixes list their hot keys, which needs the root role and release 0.6.0. */
+  readonly namesKeys?: boolean;
 }
 
 /** The load that one caller has put on a member. */
@@ -188,6 +190,10 @@ export interface PrefixLoad {
   readonly leaseRenewals: number;
   /** The number of calls that were refused for their credentials, a permission or a limit. */
   readonly refusals: number;
+  /** The busiest keys among these calls. The counts above include theirs, which can be too low. */
+  readonly keys?: readonly PrefixLoad[];
+  /** True for an item of `keys` whose `prefix` is a whole key, and not the start of a range or a long key. */
+  readonly isKey?: boolean;
 }
 
 const alarmNames: Readonly<Record<number, AlarmName>> = {
@@ -312,9 +318,15 @@ export class Maintenance {
     const { windowMs = 0 } = loadRules.read(options);
     const request = { windowMs: Math.min(Math.ceil(windowMs), Number.MAX_SAFE_INTEGER) };
     const response = await this.#caller.read(this.#stubs.load, request, options, loadRules);
+    type Row = (typeof response.callers)[number]["prefixes"][number];
+    const rowOf = ({ timeUs, keys, ...row }: Row): PrefixLoad => ({
+      ...row,
+      timeMs: timeUs / 1_000,
+      keys: keys.map(rowOf),
+    });
     const callers = response.callers.map((caller) => ({
       ...caller,
-      prefixes: caller.prefixes.map(({ timeUs, ...row }) => ({ ...row, timeMs: timeUs / 1_000 })),
+      prefixes: caller.prefixes.map(rowOf),
     }));
     return { ...response, header: headerOf(response), callers };
   }

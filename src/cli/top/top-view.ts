@@ -9,6 +9,8 @@ import {
   loadFields,
   onlyOwnNotice,
   prefixLabel,
+  rowsBelow,
+  withoutKeysNotice,
 } from "../../operations/load/load-report.ts";
 import type { View } from "../output/view.ts";
 import type { Colors } from "../terminal/cli-io.ts";
@@ -42,8 +44,11 @@ export function topView(report: LoadReport): View {
         ...cells(row),
       ]);
       const prefixes = report.prefixes.flatMap((group) => [
-        [prefixLabel(group.prefix), ...cells(group)],
-        ...group.children.map((row) => [`  ${row.prefix}`, ...cells(row)]),
+        [prefixLabel(group.prefix, group.isKey), ...cells(group)],
+        ...rowsBelow(group).map((row) => [
+          `  ${prefixLabel(row.prefix, row.isKey)}`,
+          ...cells(row),
+        ]),
       ]);
       return [
         summary(report),
@@ -71,11 +76,11 @@ export function topLines(report: LoadReport, colors: Colors, size: ScreenSize): 
     return rowLines(row, names.filter(Boolean), columns);
   });
   const prefixes = report.prefixes.map((group) => [
-    ...rowLines(group, [prefixLabel(group.prefix)], columns),
-    ...group.children.flatMap((row) => {
-      const fits =
-        head.length + 2 + widthOf(row.prefix) <= columns || !row.prefix.startsWith(group.prefix);
-      const name = fits ? row.prefix : `…${row.prefix.slice(group.prefix.length - 1)}`;
+    ...rowLines(group, [prefixLabel(group.prefix, group.isKey)], columns),
+    ...rowsBelow(group).flatMap((row) => {
+      const label = prefixLabel(row.prefix, row.isKey);
+      const fits = head.length + 2 + widthOf(label) <= columns || !label.startsWith(group.prefix);
+      const name = fits ? label : `…${label.slice(group.prefix.length - 1)}`;
       return rowLines(row, [`  ${name}`], columns);
     }),
   ]);
@@ -104,9 +109,10 @@ function summary({ members, missing, windowMs }: LoadReport): string {
   return `Load per second on ${share} member${count === 1 ? "" : "s"}, over the last ${Math.round(windowMs / 1_000)} s.`;
 }
 
-function warnings({ missing, onlyOwn }: LoadReport): string[] {
-  const lines = missing.map(({ name, problem }) => `${name} is missing: ${problem}`);
-  return onlyOwn ? [...lines, onlyOwnNotice] : lines;
+function warnings(report: LoadReport): string[] {
+  const lines = report.missing.map(({ name, problem }) => `${name} is missing: ${problem}`);
+  const notice = report.onlyOwn ? onlyOwnNotice : withoutKeysNotice(report);
+  return notice ? [...lines, notice] : lines;
 }
 
 function rowLines(load: Load, names: readonly string[], columns: number): string[] {

@@ -70,7 +70,9 @@ export class LoadCollector implements AsyncDisposable {
           name: nameOf(member.id),
           problem: problemOf(member, discovery, problems),
         }));
+      const older = [...loads].filter(([, load]) => !load.namesKeys && !load.onlyOwn);
       return {
+        ...(older.length > 0 && { withoutKeys: older.map(([id]) => nameOf(id)).sort() }),
         at: systemClock.wallNow(),
         members: [...loads.keys()].map(nameOf).sort(),
         missing:

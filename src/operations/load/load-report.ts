@@ -38,6 +38,8 @@ export type LoadReport = {
   readonly members: readonly string[];
   readonly missing: readonly { readonly name: string; readonly problem: string }[];
   readonly onlyOwn: boolean;
+  /** The counted members that name no hot keys to an administrator, because their release is too old. */
+  readonly withoutKeys?: readonly string[];
   /** The total and the two counts include the rows beyond the limit. */
   readonly total: Load;
   readonly callerCount: number;
@@ -54,10 +56,17 @@ export type CallerRow = Load & {
   readonly busiestPrefix: string;
 };
 
-export type PrefixRow = Load & { readonly prefix: string };
+/** With `isKey`, the `prefix` is one whole key. */
+export type PrefixRow = Load & { readonly prefix: string; readonly isKey?: true };
 
-/** A prefix of up to two levels. Its load includes its `children`, the busiest third levels. */
-export type PrefixGroup = PrefixRow & { readonly children: readonly PrefixRow[] };
+/**
+ * A prefix of up to two levels, or a hot key without a level. Its load includes its `children`, the
+ * busiest third levels, and its hot `keys`, which may belong to those children.
+ */
+export type PrefixGroup = PrefixRow & {
+  readonly children: readonly PrefixRow[];
+  readonly keys?: readonly PrefixRow[];
+};
 
 export const onlyOwnNotice =
   "You see only your own calls. Seeing other callers requires the role root.";
@@ -67,6 +76,17 @@ export function callerLabel({ name, host, others }: CallerRow): string {
   return [name, host].filter(Boolean).join("@") || "(local)";
 }
 
-export function prefixLabel(prefix: string): string {
-  return prefix || "(no prefix)";
+export function prefixLabel(prefix: string, isKey = false): string {
+  return isKey ? `${prefix} (key)` : prefix || "(no prefix)";
+}
+
+/** Returns the rows that are indented below a group. */
+export function rowsBelow({ children, keys = [] }: PrefixGroup): PrefixRow[] {
+  return [...children, ...keys];
+}
+
+/** Returns the notice that the figures of hot keys lack some members, or undefined if they do not. */
+export function withoutKeysNotice({ withoutKeys = [] }: LoadReport): string | undefined {
+  if (withoutKeys.length === 0) return undefined;
+  return `Hot keys lack the calls on ${withoutKeys.join(", ")}, whose release counts only prefixes.`;
 }

@@ -51,3 +51,25 @@ test("escapes names, and keeps prefixes with invalid UTF-8 apart", () => {
     prefixes: [{ prefix: "\\xff/" }, { prefix: "\\xfe/" }],
   });
 });
+
+test("gives a hot key without a level its own row, and lists others below their prefix", () => {
+  const keyOf = (key: string, calls: number) => ({
+    ...sampleLoad({ a: { [key]: { calls } } }).callers[0]!.prefixes[0]!,
+    isKey: true,
+  });
+  const load = sampleLoad({
+    a: {
+      "": { calls: 91, keys: [keyOf("/feature_flags", 90)] },
+      "app/": { calls: 50, keys: [keyOf("app/db", 40), keyOf("app/cold", 4)] },
+    },
+  });
+  expect(mergeLoads([load, load], { ...options, maxRows: 9 })).toMatchObject({
+    total: { calls: 282 },
+    callers: [{ busiestPrefix: "/feature_flags" }],
+    prefixes: [
+      { prefix: "/feature_flags", isKey: true, calls: 180 },
+      { prefix: "app/", calls: 100, keys: [{ prefix: "app/db", isKey: true, calls: 80 }] },
+      { prefix: "", calls: 2 },
+    ],
+  });
+});

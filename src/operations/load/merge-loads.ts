@@ -2,7 +2,7 @@
 // divided by its own window before they are added, because the windows differ.
 
 import { unreachable } from "../../base/assert.ts";
-import type { CallerLoad, MemberLoad } from "../../client/maintenance.ts";
+import type { CallerLoad, MemberLoad, PrefixLoad } from "../../client/maintenance.ts";
 import { firstLevels } from "../../wire/key-levels.ts";
 import { byteStringOf, displayText, utf8ByteString } from "../key-files/byte-string.ts";
 import {
@@ -13,6 +13,7 @@ import {
   type LoadReport,
   loadFields,
   type PrefixGroup,
+  type PrefixRow,
 } from "./load-report.ts";
 
 export interface MergeOptions {
@@ -22,10 +23,13 @@ export interface MergeOptions {
 }
 
 const maxChildren = 3;
-/** A third level with less of its parent's load is omitted, so that an even spread adds no rows. */
+/** A third level or a key with less of its parent's load is omitted, so that an even spread adds no rows. */
 const minChildShare = 0.1;
 /** Keeps the first few calls after a member's start from appearing as a high rate. */
 const minWindowMs = 1_000;
+
+/** This is not a byte. It follows the name of a whole key, which can equal that of a prefix. */
+const keyMark = "\u0100";
 
 type Score = (load: Load) => number;
 
@@ -33,19 +37,30 @@ export function mergeLoads(
   loads: readonly Omit<MemberLoad, "header">[],
   { order, maxRows }: MergeOptions,
 ): Omit<LoadReport, "at" | "members" | "missing"> {
-  const [byCaller, byPrefix] = [new LoadTree(), new LoadTree()];
+  const [byCaller, byPrefix, byKey] = [new LoadTree(), new LoadTree(), new LoadTree()];
   const identities = new Map<string, CallerLoad>();
   for (const { callers, windowMs } of loads) {
     const seconds = Math.max(windowMs, minWindowMs) / 1_000;
     for (const caller of callers) {
       const id = JSON.stringify([caller.name, caller.host, caller.library, caller.others]);
       identities.set(id, caller);
+      const add = (path: readonly string[], counts: Load) => {
+        byPrefix.add(path, counts, seconds);
+        byCaller.add([id, ...path], counts, seconds);
+      };
       for (const row of caller.prefixes) {
+        const { keys = [] } = row;
         const prefix = byteStringOf(row.prefix);
         const group = prefix.slice(0, firstLevels(row.prefix, 2).length);
-        const path = group === prefix ? [group] : [group, prefix];
-        byPrefix.add(path, row, seconds);
-        byCaller.add([id, ...path], row, seconds);
+        if (prefix === "") {
+          // A hot key without a level has no group, so it takes the place of one.
+          for (const key of keys) add([nameOf(key)], key);
+          const rest = loadOf((field) => keys.reduce((left, key) => left - key[field], row[field]));
+          if (loadFields.some((field) => field !== "timeMs" && rest[field] > 0)) add([""], rest);
+        } else {
+          add(group === prefix ? [group] : [group, prefix], row);
+          for (const key of keys) byKey.add([group, nameOf(key)], key, seconds);
+        }
       }
     }
   }
@@ -61,7 +76,7 @@ export function mergeLoads(
       .map(([id, tree]) => callerRow(identities.get(id) as CallerLoad, tree, score)),
     prefixes: byPrefix
       .busiest(score, maxRows)
-      .map(([prefix, tree]) => prefixGroup(prefix, tree, score)),
+      .map(([prefix, tree]) => prefixGroup(prefix, tree, byKey.children.get(prefix), score)),
   };
 }
 
@@ -79,16 +94,32 @@ function callerRow(caller: CallerLoad, tree: LoadTree, score: Score): CallerRow 
     host: nameText(caller.host),
     library: nameText(caller.library),
     others: caller.others,
-    busiestPrefix: displayText(prefix),
+    busiestPrefix: displayText(prefix.replace(keyMark, "")),
     ...tree.rounded(),
   };
 }
 
-function prefixGroup(prefix: string, tree: LoadTree, score: Score): PrefixGroup {
-  const children = tree
-    .busiest(score, maxChildren, minChildShare)
-    .map(([name, child]) => ({ prefix: displayText(name), ...child.rounded() }));
-  return { prefix: displayText(prefix), ...tree.rounded(), children };
+function nameOf({ prefix, isKey }: PrefixLoad): string {
+  return byteStringOf(prefix) + (isKey ? keyMark : "");
+}
+
+function prefixGroup(
+  name: string,
+  tree: LoadTree,
+  keyTree: LoadTree | undefined,
+  score: Score,
+): PrefixGroup {
+  const children = tree.busiest(score, maxChildren, minChildShare).map(prefixRow);
+  const keys = keyTree
+    ?.busiest(score, maxChildren)
+    .filter(([, key]) => score(key.load) > minChildShare * score(tree.load))
+    .map(prefixRow);
+  return { ...prefixRow([name, tree]), children, ...(keys?.length && { keys }) };
+}
+
+function prefixRow([name, tree]: [string, LoadTree]): PrefixRow {
+  const prefix = displayText(name.replace(keyMark, ""));
+  return { prefix, ...(name.endsWith(keyMark) && { isKey: true }), ...tree.rounded() };
 }
 
 function scoreFor(order: LoadOrder, total: Load): Score {

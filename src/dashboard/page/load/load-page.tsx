@@ -5,6 +5,7 @@ import {
   type LoadOrder,
   type LoadReport,
   onlyOwnNotice,
+  withoutKeysNotice,
 } from "../../../operations/load/load-report.ts";
 import { Choice } from "../components/controls.tsx";
 import { Header } from "../components/header.tsx";
@@ -63,6 +64,7 @@ export function LoadPage() {
         </Notice>
       ))}
       {report?.onlyOwn && <Notice>{onlyOwnNotice}</Notice>}
+      {report?.withoutKeys && <Notice>{withoutKeysNotice(report)}</Notice>}
       {report?.callerCount === 0 && (
         <Empty title={hasLoad ? "No recent calls" : "No member reported its load"}>
           The busiest callers and key prefixes appear here.

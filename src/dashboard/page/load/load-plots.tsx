@@ -24,7 +24,7 @@ export function LoadPlots({ history }: { readonly history: readonly LoadReport[]
     (report) => new Map(report.callers.map((row) => [`${callerLabel(row)} ${row.library}`, row])),
   );
   const prefixes = history.map(
-    (report) => new Map(report.prefixes.map((row) => [prefixLabel(row.prefix), row])),
+    (report) => new Map(report.prefixes.map((row) => [prefixLabel(row.prefix, row.isKey), row])),
   );
   return (
     <section class="plots" aria-label="Plots">

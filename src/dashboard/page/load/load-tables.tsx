@@ -8,6 +8,7 @@ import {
   type LoadReport,
   loadFields,
   prefixLabel,
+  rowsBelow,
 } from "../../../operations/load/load-report.ts";
 import { formatByteRate, formatCount, formatMs, formatRate } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
@@ -43,9 +44,14 @@ export function LoadTables({ report }: { readonly report: LoadReport }) {
       </Table>
       <Table title="Prefixes" head="Prefix" shown={prefixes.length} count={report.prefixCount}>
         {prefixes.flatMap((group) =>
-          [group, ...group.children].map((row) => (
-            <Row key={row.prefix} load={row} isChild={row !== group}>
+          [group, ...rowsBelow(group)].map((row) => (
+            <Row
+              key={`${group.prefix}\n${row.prefix}\n${row.isKey}`}
+              load={row}
+              isChild={row !== group}
+            >
               <Prefix prefix={row.prefix} />
+              {row.isKey && <span class="muted"> (key)</span>}
             </Row>
           )),
         )}

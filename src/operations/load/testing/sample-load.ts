@@ -1,11 +1,11 @@
 // Builds members' load reports for tests.
 
-import type { CallerLoad, MemberLoad } from "../../../client/maintenance.ts";
+import type { CallerLoad, MemberLoad, PrefixLoad } from "../../../client/maintenance.ts";
 import { type Load, loadFields } from "../load-report.ts";
 
 /** `callers` has the counts by user and prefix. Each character of a prefix is one byte. */
 export function sampleLoad(
-  callers: Record<string, Record<string, Partial<Load>>>,
+  callers: Record<string, Record<string, Partial<PrefixLoad>>>,
   windowMs = 1_000,
 ): Omit<MemberLoad, "header"> {
   const zero = Object.fromEntries(loadFields.map((field) => [field, 0])) as Load;

@@ -15,7 +15,8 @@ import type { Call, Callers } from "../auth/callers.ts";
 import type { CallOrigin, ConnectionOrigins } from "../call-origin.ts";
 import { resultOf } from "../call-result.ts";
 import type { LoadHistory } from "../load/load-history.ts";
-import { type LoadRow, maxPrefixBytes } from "../load/load-interval.ts";
+import { type CountedKey, maxPrefixBytes } from "../load/load-interval.ts";
+import type { LoadRow } from "../load/load-row.ts";
 import type { RequestKeyView } from "../load/request-key.ts";
 import type { CallKind } from "../method-rules.ts";
 
@@ -42,16 +43,17 @@ export class CallActivity implements CallTap {
   readonly #source: ConnectionOrigins | CallActivity;
   readonly #audited: AuditedCall | undefined;
   #origin: CallOrigin | undefined = undefined;
-  /** The call counts for the levels that end within #key[#keyStart, #keyEnd). */
+  /** The call counts for the levels that end within #key[#keyStart, #keyEnd). A single key has one more byte. */
   #key = emptyBytes;
   #keyStart = 0;
-  #keyEnd = 0;
+  #keyEnd = -1;
   /** An integer from `microsecondsOf`, or -1 until the request has arrived. */
   #startedUs = -1;
   #receivedBytes = 0;
   #sentBytes = 0;
   #isWrite = false;
-  #isCostly = false;
+  /** A request that is not small is costly. */
+  #request: "small" | "large" | "range" = "small";
   #isCounted = false;
 
   /** `source` is the call's connection, or the composite call on whose behalf it is made. */
@@ -97,12 +99,12 @@ export class CallActivity implements CallTap {
       this.#keyStart = key.start;
       this.#keyEnd = key.end;
       this.#isWrite = key.isWrite;
-      this.#isCostly = key.isRange || end - start >= minCostlyBytes;
       if (end - start >= minCostlyBytes) this.#releaseRequest();
+      if (key.isRange) this.#request = "range";
     } else if (kind === "watch" || kind === "composite") return;
     this.#receivedBytes = end - start;
     // The clock of the turn would give no time to a list that is answered at once.
-    this.#startedUs = microsecondsOf(this.#isCostly ? clock.now() : turnClock.now());
+    this.#startedUs = microsecondsOf(this.#request !== "small" ? clock.now() : turnClock.now());
     if (kind !== "renew") this.#audited?.setRequest(source, start, end);
     if (!isUnary) this.#countRequest(this.#ownRow(), 1);
   }
@@ -137,23 +139,26 @@ export class CallActivity implements CallTap {
 
   /** Counts a request of a Watch stream. Only a request to create a watch has a `range`. */
   countWatchRequest(range: WatchedRange | undefined, bytes: number): void {
-    const row = this.#rowOf(range ? countedKeyOf(range) : emptyBytes);
+    const row = range ? this.#watchRow(countedKeyOf(range)) : this.#ownRow();
     row.calls++;
     row.receivedBytes += bytes;
   }
 
   /** Called when a watch is created, or is refused for the given reason. */
   onWatch(range: WatchedRange, refusal: string | undefined): void {
-    if (refusal !== undefined) this.#countRefusal(this.#rowOf(countedKeyOf(range)));
+    if (refusal !== undefined) this.#countRefusal(this.#watchRow(countedKeyOf(range)));
     if (this.#audited) this.#method.audit?.onWatch(this.#audited, this.origin, range, refusal);
   }
 
   /** Counts the events that were sent to one watch of this stream. */
-  countEvents(watch: { row: LoadRow | undefined; readonly key: Uint8Array }, bytes: number): void {
+  countEvents(
+    watch: { row: LoadRow | undefined; readonly counted: CountedKey },
+    bytes: number,
+  ): void {
     const { history, turnClock } = this.#method;
     // This closes the watch's row if its interval has ended.
     history.at(turnClock.now());
-    if (!watch.row?.isOpen) watch.row = this.#rowOf(watch.key);
+    if (!watch.row?.isOpen) watch.row = this.#watchRow(watch.counted);
     watch.row.sentBytes += bytes;
   }
 
@@ -168,9 +173,13 @@ export class CallActivity implements CallTap {
 
   /** Copies the key, so that a large write is not held twice until it is applied. */
   #releaseRequest(): void {
-    this.#key = Buffer.from(this.key);
+    const length = Math.min(this.#keyEnd - this.#keyStart, maxPrefixBytes);
+    this.#key = Buffer.from(
+      this.#key.subarray(this.#keyStart, this.#keyStart + Math.max(length + 1, 0)),
+    );
     this.#keyStart = 0;
-    this.#keyEnd = this.#key.length;
+    this.#keyEnd = length;
+    this.#request = "large";
   }
 
   /** Returns false for a composite call whose inner calls have already shown what happened. */
@@ -192,7 +201,8 @@ export class CallActivity implements CallTap {
     this.#isCounted = true;
     const { isUnary, history, turnClock } = this.#method;
     if (!isUnary) return;
-    const isCheap = this.#keyEnd > 0 && !this.#isCostly && this.#sentBytes < minCostlyBytes;
+    const isCheap =
+      this.#keyEnd > 0 && this.#request === "small" && this.#sentBytes < minCostlyBytes;
     const source = this.#source;
     const isSampled = isCheap && !isRefused && !(source instanceof CallActivity);
     const weight = isSampled ? source.sampler.weightIn(history.at(turnClock.now())) : 1;
@@ -201,7 +211,7 @@ export class CallActivity implements CallTap {
 
   #countUnary(weight: number): void {
     const { clock, turnClock } = this.#method;
-    const endUs = microsecondsOf(this.#isCostly ? clock.now() : turnClock.now());
+    const endUs = microsecondsOf(this.#request !== "small" ? clock.now() : turnClock.now());
     const row = this.#ownRow();
     this.#countRequest(row, weight);
     row.sentBytes += weight * this.#sentBytes;
@@ -218,13 +228,17 @@ export class CallActivity implements CallTap {
   }
 
   #ownRow(): LoadRow {
-    return this.#rowOf(this.#key, this.#keyStart, this.#keyEnd);
+    return this.#rowOf(this.#key, this.#keyStart, this.#keyEnd, this.#request === "range");
   }
 
-  #rowOf(key: Uint8Array, start = 0, end = key.length): LoadRow {
+  #watchRow({ key, isRange }: CountedKey): LoadRow {
+    return this.#rowOf(key, 0, isRange ? key.length : key.length - 1, isRange);
+  }
+
+  #rowOf(key: Uint8Array, start: number, end: number, isRange: boolean): LoadRow {
     const { history, turnClock } = this.#method;
-    const isCostly = this.#isCostly || this.#sentBytes >= minCostlyBytes;
-    return history.at(turnClock.now()).rowOf(this.caller, key, start, end, isCostly);
+    const isCostly = this.#request !== "small" || this.#sentBytes >= minCostlyBytes;
+    return history.at(turnClock.now()).keyRowOf(this.caller, key, start, end, isRange, isCostly);
   }
 }
 
@@ -234,9 +248,8 @@ export function activityOf(call: object): CallActivity | undefined {
   return tap instanceof CallActivity ? tap : undefined;
 }
 
-/** Drops the last byte of a single key, so that a reported prefix is never the whole key. */
-function countedKeyOf({ key, rangeEnd }: WatchedRange): Buffer {
-  return rangeEnd.length > 0 ? key : key.subarray(0, -1);
+function countedKeyOf({ key, rangeEnd }: WatchedRange): CountedKey {
+  return { key, isRange: rangeEnd.length > 0 };
 }
 
 /** The result wraps after 35 minutes. Unlike a fraction, it fits into a field without an allocation. */

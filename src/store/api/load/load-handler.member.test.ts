@@ -151,3 +151,40 @@ test("a flood is estimated, while its large calls and other connections are coun
     "quiet /0/": { calls: 20 },
   });
 });
+
+test("only an administrator sees hot keys, and no small key that was used once", async () => {
+  const fixture = await start();
+  const root = await fixture.enable();
+  await addRole(root, "all", [[2, "\0", "\0"]]);
+  await addUser(root, "ann", "a", ["all"]);
+  const ann = await fixture.user("ann", "a");
+  const long = "l".repeat(128);
+  await ann.put("sess:secret");
+  await ann.put("/large", { value: Buffer.alloc(70_000) });
+  for (let round = 0; round < 3; round++) {
+    await Promise.all(
+      ["/flags", "x", "app/db", long, `${long}${round}`].map((key) => ann.get(key)),
+    );
+    await Promise.all([
+      ann.get("billing.", "billing/"),
+      ann.watchOnce("w"),
+      ann.kv.txn({}, ann.options),
+    ]);
+  }
+  const keysOf = async (asker: Caller) =>
+    Object.values(await loadOf(asker))
+      .flatMap(({ keys }) => keys)
+      .map(({ prefix, isKey }) => `${Buffer.from(prefix)}${isKey ? "" : "*"}`);
+  expect((await keysOf(root)).sort()).toEqual([
+    "/flags",
+    "/large",
+    "app/db",
+    "billing.*",
+    long,
+    `${long}*`,
+    "w",
+    "x",
+  ]);
+  expect(await loadOf(root)).toMatchObject({ "ann app/": { calls: 3, keys: [{ calls: 3 }] } });
+  expect(await keysOf(ann)).toEqual([]);
+});

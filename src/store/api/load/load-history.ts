@@ -1,7 +1,8 @@
 // Keeps the load of the last minute as a series of intervals. It has no timer, so an idle member does
 // no work: the first call after the end of an interval begins the next one.
 
-import { LoadInterval, type LoadRow } from "./load-interval.ts";
+import { LoadInterval } from "./load-interval.ts";
+import type { LoadRow } from "./load-row.ts";
 
 const intervalMs = 5000;
 const maxWindowMs = 60_000;

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { callerOf } from "../../member/admission/caller.ts";
+import { maxMisses } from "./hot-keys.ts";
 import { LoadHistory } from "./load-history.ts";
 import { LoadInterval, maxLevels, maxRowsPerLevel, reservedRows } from "./load-interval.ts";
 
@@ -69,4 +70,34 @@ test("a report covers whole intervals of the last minute, and an idle member's i
   expect(recent(302_000, 10_000)).toEqual([12, 12]);
   expect(recent(302_000, 1e9)).toEqual([62, 62]);
   expect(recent(400_000, 10_000)).toEqual([0, 10]);
+});
+
+function countKey(interval: LoadInterval, key: string, caller = ann) {
+  const row = interval.keyRowOf(caller, Buffer.from(key), 0, key.length - 1, false, false);
+  row.calls++;
+  return row;
+}
+
+const callsOf = ({ rows }: LoadInterval) =>
+  rows.flatMap((row) => [row, ...row.keys]).reduce((sum, row) => sum + row.calls, 0);
+
+test.each([2, 5, 8, 9])("a key with every %ith call is found among 10,000 others", (cycle) => {
+  const interval = new LoadInterval(0);
+  for (let id = 0; id < 10_000; id++)
+    countKey(interval, id > 50 && id % cycle === 0 ? "a/hot" : `a/${id}`);
+  const { keys } = count(interval, "a/");
+  expect(keys.map(({ prefix }) => `${prefix}`)).toEqual(["a/hot"]);
+  expect(keys[0]?.calls).toBeGreaterThan((0.9 * 10_000) / cycle);
+  expect(keys[0]?.calls).toBeLessThan(10_000 / cycle);
+  expect(callsOf(interval)).toBe(10_001);
+});
+
+test("an even spread ends the search for keys, and all callers' keys fit into a fixed number of rows", () => {
+  const interval = new LoadInterval(0);
+  const rows = new Set(Array.from({ length: 20_000 }, (_, id) => countKey(interval, `k${id}`)));
+  expect(rows.size).toBeLessThan(100);
+  expect(interval.rows).toMatchObject([{ keys: [], calls: 20_000, misses: maxMisses }]);
+  for (let id = 0; id < 20_000; id++) countKey(interval, `k${id}`, userOf(`u${id % 400}`));
+  expect(interval.rows.flatMap(({ keys }) => keys)).toHaveLength(maxRowsPerLevel);
+  expect(callsOf(interval)).toBe(40_000);
 });

@@ -11,21 +11,30 @@
 import { emptyBytes } from "../../../base/bytes.ts";
 import { levelEnd } from "../../../wire/key-levels.ts";
 import type { Caller } from "../../member/admission/caller.ts";
+import { findKeyRow, makeRoomForKey, maxMisses } from "./hot-keys.ts";
+import { LoadRow } from "./load-row.ts";
 
 export const maxLevels = 3;
 export const maxPrefixBytes = 128;
-/** The limit of the callers, and that of the prefixes with each number of levels. */
+/** The limit of the callers, and that of the prefixes and of their keys at each level. */
 export const maxRowsPerLevel = 500;
 /** This keeps one prefix with many children from taking all rows of the next level. */
 export const maxChildren = 200;
 /** Costly calls may exceed both limits by this many rows. */
 export const reservedRows = 100;
 
+/** The key of a watch, or its start, with at least one byte beyond `maxPrefixBytes` if it has them. */
+export interface CountedKey {
+  readonly key: Uint8Array;
+  readonly isRange: boolean;
+}
+
 export class LoadInterval {
   readonly startMs: number;
   readonly rows: LoadRow[] = [];
   readonly #roots = new Map<string, LoadRow>();
   readonly #rowsPerLevel = new Array<number>(maxLevels + 1).fill(0);
+  readonly #keysPerLevel = new Array<number>(maxLevels + 1).fill(0);
   #others: LoadRow | undefined;
   // Calls arrive in runs with the same caller and prefix.
   #lastCaller: Caller | undefined;
@@ -54,11 +63,43 @@ export class LoadInterval {
     return row;
   }
 
+  /**
+   * Like `rowOf`, but returns the row of the key itself if it has one. For a single key, `end` must
+   * leave out the last byte, as it does for `rowOf`.
+   */
+  keyRowOf(
+    caller: Caller,
+    key: Uint8Array,
+    start: number,
+    end: number,
+    isRange: boolean,
+    isCostly: boolean,
+  ): LoadRow {
+    const parent = this.rowOf(caller, key, start, end, isCostly);
+    if (parent.misses >= maxMisses && parent.keys.length === 0 && !isCostly) return parent;
+    const isKey = !isRange && end - start < maxPrefixBytes;
+    const keyEnd = isKey ? end + 1 : Math.min(end, start + maxPrefixBytes);
+    if (keyEnd - start <= parent.prefix.length) return parent;
+    const found = findKeyRow(parent, key, start, keyEnd, isKey);
+    if (found) return found;
+    const others = (this.#keysPerLevel[parent.level] as number) - parent.keys.length;
+    const mayGrow = others + parent.keys.length < maxRowsPerLevel + (isCostly ? reservedRows : 0);
+    let row = parent;
+    if (makeRoomForKey(parent, mayGrow, isCostly)) {
+      row = new LoadRow(parent.caller, copyOf(key, start, keyEnd), parent.level);
+      row.isKey = isKey;
+      parent.keys = [...parent.keys, row];
+    }
+    this.#keysPerLevel[parent.level] = others + parent.keys.length;
+    return row;
+  }
+
   /** Releases the tree, which calls and watches would otherwise retain through their rows. */
   close(): void {
     for (const row of this.rows) {
       row.isOpen = false;
       row.children = undefined;
+      for (const key of row.keys) key.isOpen = false;
     }
     this.#roots.clear();
   }
@@ -93,9 +134,7 @@ export class LoadInterval {
     const level = parent.level + 1;
     if (parent.children.size >= maxChildren + reserve) return undefined;
     if ((this.#rowsPerLevel[level] as number) >= maxRowsPerLevel + reserve) return undefined;
-    // A pooled buffer would retain its whole pool.
-    const prefix = Buffer.alloc(end - start, key.subarray(start, end));
-    const child = this.#add(parent.caller, prefix, level);
+    const child = this.#add(parent.caller, copyOf(key, start, end), level);
     parent.children.set(hash, child);
     return child;
   }
@@ -108,38 +147,7 @@ export class LoadInterval {
   }
 }
 
-/** The counts of one caller and prefix. `PrefixLoad` in rpc.proto describes them. */
-export class LoadRow {
-  /** Undefined for the callers beyond the limit. */
-  readonly caller: Caller | undefined;
-  readonly prefix: Buffer;
-  readonly level: number;
-  /** The rows of the next level, by the hash of that level. */
-  children: Map<number, LoadRow> | undefined = undefined;
-  /** False once the interval has ended. */
-  isOpen = true;
-  calls = 0;
-  writes = 0;
-  receivedBytes = 0;
-  sentBytes = 0;
-  timeUs = 0;
-  watches = 0;
-  leaseGrants = 0;
-  leaseRenewals = 0;
-  refusals = 0;
-
-  constructor(caller: Caller | undefined, prefix: Buffer, level: number) {
-    this.caller = caller;
-    this.prefix = prefix;
-    this.level = level;
-  }
-
-  /** Reports whether key[start, end) begins with the prefix, whose first `known` bytes match. */
-  covers(key: Uint8Array, start: number, end: number, known: number): boolean {
-    const { prefix } = this;
-    if (prefix.length > end - start) return false;
-    for (let at = prefix.length - 1; at >= known; at--)
-      if (prefix[at] !== key[start + at]) return false;
-    return true;
-  }
+/** A pooled buffer would retain its whole pool. */
+function copyOf(key: Uint8Array, start: number, end: number): Buffer {
+  return Buffer.alloc(end - start, key.subarray(start, end));
 }

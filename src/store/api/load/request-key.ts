@@ -15,15 +15,16 @@ const maxFields = 3 * 128;
 /** One view is reused for every request. */
 export class RequestKeyView {
   start = 0;
-  /** The last byte of a single key is left out, so that no prefix is ever a whole key. */
-  end = 0;
+  /** The last byte of a single key is left out, so that no prefix is ever a whole key. -1 without a key. */
+  end = -1;
   isRange = false;
   isWrite = false;
   readonly #txn = new FieldReader(emptyBytes);
   readonly #inner = new FieldReader(emptyBytes);
 
   read(kind: "range" | "put" | "delete" | "txn", source: Buffer, start: number, end: number): void {
-    this.start = this.end = 0;
+    this.start = 0;
+    this.end = -1;
     this.isRange = false;
     this.isWrite = kind === "put" || kind === "delete";
     try {

@@ -8,7 +8,8 @@ import { tooLargeRevisionText } from "../../../wire/watch-limits.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../../mvcc/watch/watcher.ts";
 import type { CallActivity } from "../activity/call-activity.ts";
-import { type LoadRow, maxPrefixBytes } from "../load/load-interval.ts";
+import { type CountedKey, maxPrefixBytes } from "../load/load-interval.ts";
+import type { LoadRow } from "../load/load-row.ts";
 import { encodeIdField } from "./response-fields.ts";
 import type { ResponseWriter } from "./response-writer.ts";
 import type { UnreadStream } from "./unread-responses.ts";
@@ -77,9 +78,9 @@ export class Subscription implements WatchSink {
   }
 
   /** The part of the watched key by which its load is counted. */
-  get key(): Uint8Array {
+  get counted(): CountedKey {
     const { start, end } = (this.watcher as Watcher).group.range;
-    return latin1Bytes((end === undefined ? start.slice(0, -1) : start).slice(0, maxPrefixBytes));
+    return { key: latin1Bytes(start.slice(0, maxPrefixBytes + 1)), isRange: end !== undefined };
   }
 
   get maxMeasuredBytes(): number {

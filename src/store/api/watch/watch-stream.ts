@@ -300,8 +300,8 @@ export class WatchStream implements RawStreamHandler {
     for (const { watcher } of this.#subscriptions.values()) yield watcher as Watcher;
   }
 
-  *#keys(): Iterable<Uint8Array> {
-    for (const { key } of this.#subscriptions.values()) yield key;
+  *#keys(): StreamWatches["keys"] {
+    for (const { counted } of this.#subscriptions.values()) yield counted;
   }
 
   #create(): void {
