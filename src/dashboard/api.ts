@@ -69,6 +69,8 @@ export interface MemberView {
   readonly problem?: string;
   /** Absent for etcd and earlier releases. A member without `status` may still report this. */
   readonly repair?: RepairReport;
+  /** A name such as "Portal 0.6.0" or "etcd 3.7.3". Absent if it is not known. */
+  readonly release?: string;
 }
 
 export interface MemberSample extends MetricSample {

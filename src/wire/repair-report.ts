@@ -17,6 +17,8 @@ const descriptions = new Map([
 export interface RepairReport {
   /** The member's name, for when no member can provide the member list. */
   readonly name?: string | undefined;
+  /** Portal's version. Absent before 0.6.0. */
+  readonly release?: string | undefined;
   /** False while the member refuses clients, because it is starting or repairing itself. */
   readonly isServing: boolean;
   readonly damages: readonly DamageReport[];

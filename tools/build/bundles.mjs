@@ -82,10 +82,17 @@ export async function libraryOptions() {
         `export const threadSources = {${Object.entries(sources).map(asProperty).join(",")}};`,
     },
   };
+  const withVersion = {
+    name: "with-version",
+    load: {
+      filter: { id: /built-version\.ts$/ },
+      handler: () => `export const builtVersion = ${JSON.stringify(manifest.version)};`,
+    },
+  };
   return {
     external: isInstalledWithUs,
     transform: { target, define, inject: realTimers },
-    plugins: [withThreadSources, withSecretThread],
+    plugins: [withThreadSources, withSecretThread, withVersion],
   };
 }
 

@@ -1,8 +1,6 @@
 // The versions of Portal and of its API.
 
-import { installation } from "../../io/installation.ts";
+export { portalVersion } from "../../io/portal-version.ts";
 
 /** The version of the etcd API that Portal implements. */
 export const apiVersion = "3.7";
-
-export const portalVersion: string = JSON.parse(String(installation.read("package.json"))).version;

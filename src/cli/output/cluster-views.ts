@@ -15,7 +15,16 @@ import type { Colors } from "../terminal/cli-io.ts";
 import type { GoJson } from "./go-json.ts";
 import { fieldLines, paragraphs, type View } from "./view.ts";
 
-const clusterColumns = ["NAME", "ROLE", "ENDPOINT", "INDEX", "LAG", "DB SIZE", "RTT"] as const;
+const clusterColumns = [
+  "NAME",
+  "ROLE",
+  "ENDPOINT",
+  "INDEX",
+  "LAG",
+  "DB SIZE",
+  "RTT",
+  "RELEASE",
+] as const;
 
 /** Index of the first numeric column. Numeric columns are right-aligned. */
 const clusterFirstNumericColumn = 3;
@@ -29,10 +38,12 @@ export function clusterStatusView(report: ClusterReport): View {
     json: () => clusterStatusJson(report),
     fields: () => paragraphs(rows, rowFields),
     table({ colors, draw }) {
-      const painted = rows.map((row) => row.with(1, paintRole(row[1] ?? "", colors)));
-      const table = draw(clusterColumns, painted, clusterFirstNumericColumn);
+      // With borders, the last column would not fit, so the releases follow the table.
+      const painted = rows.map((row) => row.slice(0, -1).with(1, paintRole(row[1] ?? "", colors)));
+      const table = draw(clusterColumns.slice(0, -1), painted, clusterFirstNumericColumn);
+      const releases = rows.map((row) => `release of ${row[0]}: ${row.at(-1)}\n`);
       const problems = clusterProblems(report).map((problem) => `${colors.red(problem)}\n`);
-      return `${clusterTitle(report)}\n${table}${problems.join("")}`;
+      return `${clusterTitle(report)}\n${table}${releases.join("")}${problems.join("")}`;
     },
   };
 }
@@ -68,6 +79,7 @@ function clusterRows(report: ClusterReport): string[][] {
       number(lagOf(report, entry)),
       status ? humanBytes(status.dbSizeBytes) : "-",
       roundTripMs === undefined ? "-" : `${roundTripMs.toFixed(roundTripMs < 10 ? 1 : 0)} ms`,
+      entry.release ?? (status ? "unknown" : "-"),
     ];
   });
 }
@@ -113,7 +125,8 @@ function clusterStatusText(report: ClusterReport, colors: Colors): string {
   const lines = rows.map((row, line) => {
     const cells = row.map((cell, column) => {
       const width = widths[column] ?? 0;
-      const padded = column < clusterFirstNumericColumn ? cell.padEnd(width) : cell.padStart(width);
+      const isText = column < clusterFirstNumericColumn || clusterColumns[column] === "RELEASE";
+      const padded = isText ? cell.padEnd(width) : cell.padStart(width);
       if (line === 0) return colors.bold(padded);
       return column === 1 ? paintRole(padded, colors) : padded;
     });
@@ -165,6 +178,7 @@ function clusterStatusJson(report: ClusterReport): GoJson {
         name: member.name,
         role,
         endpoint,
+        ...(entry.release && { release: entry.release }),
         ...(status && {
           version: status.version,
           raftTerm: status.raftTerm,

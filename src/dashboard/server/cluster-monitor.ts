@@ -12,6 +12,7 @@ import {
 } from "../../base/metrics/metric-samples.ts";
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
 import { systemClock, type Timer } from "../../io/time/clock.ts";
+import { releaseInMetrics, releaseInReport } from "../../wire/member-release.ts";
 import {
   describeDamage,
   isRepairing,
@@ -44,6 +45,7 @@ interface MonitoredMember {
   problem?: string | undefined;
   reading?: Reading | undefined;
   repair?: RepairReport | undefined;
+  release?: string | undefined;
 }
 
 const emptySample: MemberSample = {
@@ -233,6 +235,9 @@ export class ClusterMonitor {
         : this.#fetchText(pages[0], pollTimeoutMs),
     ]);
     monitored.repair = await repair;
+    monitored.release = monitored.repair
+      ? releaseInReport(monitored.repair)
+      : releaseInMetrics(metrics.status === "fulfilled" ? metrics.value : "");
     monitored.status = status.status === "fulfilled" ? status.value : undefined;
     monitored.problem =
       status.status === "fulfilled" ? undefined : String((status.reason as Error).message);
@@ -267,7 +272,7 @@ function maxAppliedIndex(all: readonly MonitoredMember[]): number {
 }
 
 function memberView(monitored: MonitoredMember, all: readonly MonitoredMember[]): MemberView {
-  const { member, status, problem, repair } = monitored;
+  const { member, status, problem, repair, release } = monitored;
   // Trust the member with the highest term about the leader, because a partitioned member may still
   // report an old one.
   const latest = all.reduce<MemberStatus | undefined>(
@@ -283,6 +288,7 @@ function memberView(monitored: MonitoredMember, all: readonly MonitoredMember[])
     isLeader: latest !== undefined && latest.leader === member.id,
     ...(problem !== undefined && { problem }),
     ...(repair && { repair }),
+    ...(release && { release }),
     ...(status && {
       status: {
         version: status.version,

@@ -21,6 +21,7 @@ test("lists every member with samples from its metrics", async () => {
     const { members } = await get<ClusterView>("/api/cluster");
     expect(members.filter(({ isLeader }) => isLeader)).toHaveLength(1);
     for (const member of members) expect(member.status?.version).toMatch(/^\d+\.\d+\.\d+/);
+    for (const { release } of members) expect(release).toMatch(/^(Portal|etcd) \d+\.\d+\.\d+/);
   }, patience);
   const beat = setInterval(() => client.put(`${prefix}beat`, "1").catch(() => {}), 20);
   await expect

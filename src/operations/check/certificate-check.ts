@@ -32,6 +32,7 @@ export function checkCertificates(
   const expired = warned.filter((one) => stageOf(one, nowMs) === "expired");
   const unseen = holders.filter(({ seen }) => seen === "none");
   const partlySeen = holders.filter(({ seen }) => seen === "clientPort");
+  const checked = holders.filter(({ certificates }) => certificates.length > 0);
   const summary = [
     ...(warned.length === 0 ? [`the first ${describeExpiry(first, nowMs)}`] : []),
     ...listed("expired for", expired),
@@ -43,6 +44,7 @@ export function checkCertificates(
   ];
   const details = [
     ...new Set(warned.map((one) => `${one.name}: ${one.file}: ${expiryWarning(one, nowMs)}`)),
+    ...listed("checked for", checked).map((line) => `${line}; other clients were not checked`),
     ...listed("only the client port was checked for", partlySeen),
   ];
   return [

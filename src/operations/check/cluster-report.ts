@@ -27,6 +27,8 @@ export interface MemberReport {
   readonly problem: string;
   /** Absent for etcd and earlier releases. */
   readonly repair?: RepairReport | undefined;
+  /** A name such as "Portal 0.6.0" or "etcd 3.7.3", if the caller has added it and it is known. */
+  readonly release?: string | undefined;
 }
 
 export interface ClusterReport {

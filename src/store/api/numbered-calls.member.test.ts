@@ -67,8 +67,8 @@ test("another member that returns the first reply records the write as repeated"
   const start = (at: number) =>
     auditedMember({
       name: `m${at}`,
-      "listen-peer-urls": urls[at],
-      "initial-advertise-peer-urls": urls[at],
+      "listen-peer-urls": urls[at]!,
+      "initial-advertise-peer-urls": urls[at]!,
       "initial-cluster": urls.map((url, other) => `m${other}=${url}`).join(),
     });
   const [first, second] = await Promise.all([start(0), start(1)]);

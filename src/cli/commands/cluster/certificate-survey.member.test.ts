@@ -82,7 +82,9 @@ test("a renewal clears the warning, and a failed reload does not", async () => {
 
   await issue("m1.pem", 364.5);
   await expect.poll(() => get("/metrics")).toMatch(/renewal_due\{.*flag="cert-file"\} 0/);
-  expect((await health()).text).toMatch(/ok +certs +the first expires in 364 days/);
+  expect((await health()).text).toMatch(
+    /ok +certs +the first expires in 364 days.*\n +checked for default, this command; other clients were not checked/,
+  );
   expect(logged()).not.toContain("rejected connection");
 });
 

@@ -25,7 +25,7 @@ import {
 } from "../../context/command-run.ts";
 import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
 import type { CertificateSurvey } from "./certificate-survey.ts";
-import { fetchRepairReport } from "./fetch-repair-report.ts";
+import { fetchRelease, fetchRepairReport } from "./fetch-repair-report.ts";
 import { topCommand } from "./top-command.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {
@@ -36,9 +36,9 @@ export function clusterCommand(cli: Cli, program: Command): Command {
   });
   clientCommand(cli, group, {
     usage: "status",
-    summary: "Show each member's role, lag, database size and round-trip time",
+    summary: "Show each member's role, lag, database size, round-trip time and release",
     details:
-      "Discovers the members through any endpoint, then queries each one directly. LAG is the number of log entries that the member has not yet applied. RTT is the fastest of three calls from this machine.",
+      "Discovers the members through any endpoint, then queries each one directly. LAG is the number of log entries that the member has not yet applied. RTT is the fastest of three calls from this machine. RELEASE is the program that the member runs, while the version in the first line is that of etcd's API.",
     examples: ["portal cluster status --endpoints=10.0.0.1:2379", "portal cluster status -w table"],
     action: status,
   });
@@ -46,7 +46,7 @@ export function clusterCommand(cli: Cli, program: Command): Command {
     usage: "health",
     summary: "Check the cluster's health and report any problems",
     details:
-      "Checks the quorum, the leader, linearizable reads, alarms, lag, space, damage, the last scrub and the expiry of certificates. Exits with status 1 if a check fails. Warnings do not affect the exit status.",
+      "Checks the quorum, the leader, linearizable reads, alarms, lag, space, damage, the last scrub and the expiry of the members' and this command's certificates, but not those of other clients. Exits with status 1 if a check fails. Warnings do not affect the exit status.",
     examples: ["portal cluster health", "portal cluster health -w json"],
     action: health,
   });
@@ -56,7 +56,10 @@ export function clusterCommand(cli: Cli, program: Command): Command {
 
 async function status(run: CommandRun): Promise<void> {
   const report = await run.withClient((client) => gather(client, run));
-  await run.print(clusterStatusView(report));
+  const members = await Promise.all(
+    report.members.map(async (one) => ({ ...one, release: await fetchRelease(run, one) })),
+  );
+  await run.print(clusterStatusView({ ...report, members }));
   if (report.members.every(({ status: answer }) => answer === undefined)) {
     throw new OperationError("no member responded");
   }

@@ -1,4 +1,4 @@
-// The table of cluster members, with the role, lag, database size and last scrub of each.
+// The table of cluster members, with the role, release, lag, database size and last scrub of each.
 
 import { countRepairs, isRepairing } from "../../../wire/repair-report.ts";
 import type { ClusterTick, MemberSample, MemberView } from "../../api.ts";
@@ -25,7 +25,7 @@ export function MemberTable({ members, last }: MemberTableProps) {
             <tr>
               <th>Member</th>
               <th>Role</th>
-              <th>Version</th>
+              <th>Release</th>
               <th class="number">Lag</th>
               <th class="number">Database</th>
               <th class="number">Keys</th>
@@ -59,7 +59,9 @@ function MemberRow(props: {
       <td data-label="Role" class="state">
         <Role member={member} />
       </td>
-      <td data-label="Version">{status?.version ?? "–"}</td>
+      <td data-label="Release" title={status && `etcd API ${status.version}`}>
+        {member.release ?? (status ? "unknown" : "–")}
+      </td>
       <td data-label="Lag" class="number">
         {status ? formatCount(status.lag) : "–"}
       </td>

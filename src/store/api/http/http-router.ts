@@ -5,6 +5,7 @@ import type { Logger } from "../../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
 import { type MetricRegistry, metricsContentType } from "../../../base/metrics/metric-registry.ts";
 import { hostOf } from "../../../base/text/address.ts";
+import { portalVersion } from "../../../io/portal-version.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import type { CertificateReport } from "../../../wire/certificate-report.ts";
@@ -76,6 +77,12 @@ export class HttpRouter {
     const metricsEndpoint = metricsEndpointOf(options.registry);
     const metricsEndpoints = new Map([...health.endpoints(), ["/metrics", metricsEndpoint]]);
     registerRepairMetrics(options.registry, options.repairStatus);
+    options.registry.labelled(
+      "gauge",
+      "portal_build_info",
+      "Release of Portal that the member runs.",
+      () => [[{ version: portalVersion }, 1]],
+    );
     if (options.certificates) registerCertificateMetrics(options.registry, options.certificates);
     metricsEndpoints.set(repairReportPath, repairEndpointOf(options));
     this.metrics = handlerOf(metricsEndpoints);
@@ -203,7 +210,12 @@ function repairEndpointOf(options: HttpRouterOptions): Endpoint {
     const certificates = options.certificates?.();
     return reply(
       200,
-      JSON.stringify({ ...report, certificates, audit: options.audit?.state }),
+      JSON.stringify({
+        ...report,
+        release: portalVersion,
+        certificates,
+        audit: options.audit?.state,
+      }),
       "application/json",
     );
   });
