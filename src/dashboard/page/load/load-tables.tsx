@@ -51,7 +51,7 @@ export function LoadTables({ report }: { readonly report: LoadReport }) {
               isChild={row !== group}
             >
               <Prefix prefix={row.prefix} />
-              {row.isKey && <span class="muted"> (key)</span>}
+              {row.isKey && <span class="muted">&nbsp;(key)</span>}
             </Row>
           )),
         )}
