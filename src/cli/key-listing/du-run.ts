@@ -100,6 +100,8 @@ function entryText(run: CommandRun, entry: EntryUsage): string {
 
 function partialHistoryText({ revisions, stoppedBy }: LevelHistory): string {
   const covered = `HISTORY is complete only for the last ${revisions.toLocaleString("en")} revisions`;
+  if (stoppedBy === "time" && revisions === 0)
+    return "HISTORY is incomplete, because a watch did not report its progress in time. If the endpoint is etcd's gRPC proxy, pass a member's address.";
   if (stoppedBy === "time") return `${covered}. Set --command-timeout to measure for longer.`;
   if (stoppedBy === "revisions")
     return `${covered}. --revisions measures more, but a long replay delays etcd's writes.`;
