@@ -410,6 +410,7 @@ export class Assignment {
   #restart(restartsAsked: number): void {
     if (this.#state.slot.kind === "stopping") return;
     const instance = this.#occupant?.instance;
+    this.#traffic.expectSuccessor(this.order);
     void this.#traffic.drainThen(() => {
       if (this.#occupant?.instance !== instance) return;
       const { slot } = this.#state;
@@ -435,6 +436,7 @@ export class Assignment {
       const end = instance.facts.ready && !instance.facts.lastLines ? "well" : "unwell";
       const stop = () => instance.stop(this.#graceMs());
       this.#traffic.update(order, instance.facts);
+      this.#traffic.expectSuccessor(this.#shouldRun ? this.order : undefined);
       // A deadline means that the store is unreachable or the slot is lost, so no drain can work.
       const mayDrain = killTimeMs(this.#state) === Number.POSITIVE_INFINITY;
       await (mayDrain ? this.#traffic.drainThen(stop) : stop());

@@ -118,8 +118,8 @@ interface Backend extends InstanceRef {
 }
 
 const dialTimeoutMs = 2_000;
-/** How long a client waits for an instance, for example during a `stop-first` update. */
-const maxWaitMs = 10_000;
+/** How long a client waits for an instance, unless one is known to be on its way. */
+const usualWaitMs = 10_000;
 /** How long a browser may take to request the scripts of a page from a draining instance. */
 const lingerMs = 3_000;
 const redialMs = 200;
@@ -128,6 +128,8 @@ const idleMs = 500;
 const suspicion = { initialMs: 1_000, maxMs: 30_000 } as const;
 
 export class BackendPool {
+  /** How long a client may wait while an instance is being replaced. See `EndpointRecord.waitMs`. */
+  replacementWaitMs = 0;
   readonly #worker: string;
   readonly #dependencies: BackendPoolDependencies;
   readonly #ready = new Map<string, Backend>();
@@ -259,9 +261,13 @@ export class BackendPool {
       return backend && this.#dial(backend, options);
     }
     const { clock } = this.#dependencies;
-    const deadlineMs = clock.now() + maxWaitMs;
+    const startMs = clock.now();
+    let deadlineMs = startMs + usualWaitMs;
     const tried = new Set<Backend>();
     while (!options.isCancelled() && clock.now() < deadlineMs) {
+      // The extension outlasts the replacement, because the client has yet to connect by then.
+      const extendedMs = Math.min(startMs + this.replacementWaitMs, clock.now() + usualWaitMs);
+      deadlineMs = Math.max(deadlineMs, extendedMs);
       const backend = this.#pick(options, tried);
       if (backend === undefined) {
         await this.#added.waitAtMost(clock, redialMs);

@@ -125,9 +125,13 @@ export class StableAddress {
     this.#rules = siteRules([...this.#endpoints.values()], this.#options.machine);
     const generations = new Set([...this.#endpoints.values()].map((it) => it.generation));
     this.#sessions.setsCookies = this.#endpoints.size > generations.size;
+    const waits = [...this.#endpoints.values()].map((it) => it.waitMs ?? 0);
+    this.#pool.replacementWaitMs = Math.max(0, ...waits);
     if (record) {
       const { generation, state } = record;
-      const lingers = this.#site && state === "draining";
+      // The successor of a single instance starts only after its stop, so lingering would only delay it.
+      const isAwaited = record.waitMs !== undefined && this.#endpoints.size === 1;
+      const lingers = this.#site && state === "draining" && !isAwaited;
       const target = state === "ready" ? this.#targetOf(record, "port") : undefined;
       this.#pool.set({ ...instance, generation }, target, lingers);
       this.#pool.setFrozen(instance, record.isSuspect === true);

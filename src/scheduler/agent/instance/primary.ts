@@ -52,6 +52,7 @@ export function childPolicy(spec: WorkerSpec): ProcessRules["policy"] {
 export function reloadKeyOf(spec: WorkerSpec): string | undefined {
   const policy = restartPolicy(spec);
   if (!clusterOf(spec) || spec.kind !== "service" || policy === "never") return undefined;
+  if (isSoleWriter(spec)) return undefined;
   const { user, stdin, resources, logs, directory, artifact } = spec;
   const limits = [resources.cpuMax, resources.memoryBytesMax];
   // A release may be removed once the next one starts, while the old processes would still use it.
@@ -66,6 +67,13 @@ export function hasKeyOf(
   spec: WorkerSpec,
 ): boolean {
   return run?.reloadKey !== undefined && run.reloadKey === reloadKeyOf(spec);
+}
+
+/** A reload would run a second process on the kept data. A stable address bridges the gap instead. */
+function isSoleWriter(spec: WorkerSpec): boolean {
+  const { keep = [], count, update, site, expose } = spec;
+  const isSingle = count === 1 && clusterOf(spec)?.processes === 1;
+  return isSingle && keep.length > 0 && update.order === "stop-first" && Boolean(site || expose);
 }
 
 function clusterOf({ run }: WorkerSpec) {

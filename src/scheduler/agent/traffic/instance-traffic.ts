@@ -7,10 +7,15 @@
 // too long for most updates and too short for a slow request. It remains only for other programs'
 // load balancers, which report nothing. `stop.drainMs` bounds the whole drain, because a dead
 // agent's report stays until its lease expires, and some connections never end.
+//
+// If another process is to follow in the same slot, the record also asks the listeners to let clients
+// wait for it. That request ends when the successor is ready or overdue, so that the clients of an
+// instance that stays down get their error as quickly as in any other outage.
 
 import { createHmac } from "node:crypto";
 import { Backoff } from "../../../base/async/backoff.ts";
 import { formatAddress, type HostPort } from "../../../base/text/address.ts";
+import type { Timer } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
 import { describeMs } from "../../shared/model/describe.ts";
@@ -54,6 +59,8 @@ export interface InstanceTrafficDependencies extends StoreDependencies<"read"> {
 }
 
 const defaultDrainMs = 10_000;
+/** Limits how long clients wait for a successor, whatever `update.deadlineMs` says. */
+const maxWaitMs = 300_000;
 /** Traefik applies changes at most every two seconds by default. */
 const discoveryDelayMs = 3_000;
 const pollBackoff = { initialMs: 10, maxMs: 250 } as const;
@@ -68,6 +75,10 @@ export class InstanceTraffic {
   /** One element for each withdrawal that has not finished. */
   readonly #drains = new Set<AbortController>();
   #problem = "";
+  /** Exists from the withdrawal of a process until its successor is ready or overdue. */
+  #gap:
+    | { readonly waitMs: number; readonly timer: Timer; readonly files?: string | undefined }
+    | undefined;
 
   constructor(options: InstanceTrafficOptions, dependencies: InstanceTrafficDependencies) {
     this.fencingToken = options.fencingToken;
@@ -96,7 +107,9 @@ export class InstanceTraffic {
       expose: expose && { host: expose.host ?? loopback, port: expose.port },
       site,
       isSuspect: isSuspect || undefined,
-      files: this.#facts && publicNameOf(order),
+      waitMs: this.#gap?.waitMs,
+      // The app would respond with 404 to the requests for static files that waited for it.
+      files: this.#facts ? publicNameOf(order) : this.#gap?.files,
       filesAt: site?.static && door,
       tunnel: port && key ? { port: port + 1, key } : undefined,
       runsOn: cutOffPolicy(order.spec) !== "stop" || undefined,
@@ -113,10 +126,29 @@ export class InstanceTraffic {
   /** Records the instance's facts, or that there is no instance. `order` is the one that it runs. */
   update(order: OrderRecord, facts: InstanceFacts | undefined): void {
     if (facts?.pid !== this.#facts?.pid) this.#wasReady = false;
+    if (facts?.ready && this.#drains.size === 0) this.expectSuccessor(undefined);
     if (facts?.ready) this.#wasReady = true;
     this.#order = order;
     this.#facts = facts;
     this.#dependencies.publish();
+  }
+
+  /**
+   * Lets clients wait for the process of `next`, which will replace the present one. Undefined
+   * means that none will. Call it before the drain, which publishes the change.
+   */
+  expectSuccessor(next: OrderRecord | undefined): void {
+    const files = this.#order && this.#facts ? publicNameOf(this.#order) : this.#gap?.files;
+    this.#gap?.timer.cancel();
+    this.#gap = undefined;
+    if (!next?.spec.site && !next?.spec.expose) return;
+    const waitMs = Math.min(next.spec.update.deadlineMs, maxWaitMs);
+    const giveUp = () => {
+      this.#gap = undefined;
+      this.#dependencies.publish();
+    };
+    const timer = this.#dependencies.clock.setTimer(waitMs, giveUp, { unref: true });
+    this.#gap = { waitMs, timer, files };
   }
 
   /** Adds the host and the progress of a drain to an instance's facts. */
@@ -158,6 +190,7 @@ export class InstanceTraffic {
 
   /** Deletes everything that was published. */
   close(): void {
+    this.expectSuccessor(undefined);
     this.#dependencies.onClose();
   }
 

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { readSpecs } from "../../shared/changes/apply-workers.ts";
 import { prepareSecrets } from "../../shared/changes/import-secrets.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
-import { overlapsInUpdates } from "../../shared/model/cut-off-policy.ts";
+import { mayKeepServing } from "../../shared/model/cut-off-policy.ts";
 import { looksSecret } from "../../shared/model/looks-secret.ts";
 import { appOf, isOneOffName } from "../../shared/model/names.ts";
 import { isApp, processSpecs } from "../../shared/model/processes.ts";
@@ -229,7 +229,7 @@ function processOf(spec: WorkerSpec, original: WorkerSpec, mayHave: (field: stri
   const defaults = workerSpecSchema.parse({
     ...{ name, run, kind: schedule ? "job" : "service", schedule: schedule && { cron: "-" } },
     update: updateOf({ ...original, update: { ...update, order: undefined } }),
-    whenCutOff: overlapsInUpdates(original) ? undefined : "stop",
+    whenCutOff: mayKeepServing(original) ? undefined : "stop",
   });
   const edits = editsBetween(defaults, spec).filter(
     ([[field = ""], value]) => value !== undefined && mayHave(field) && !reservedFields.test(field),

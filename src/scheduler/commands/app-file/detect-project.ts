@@ -2,6 +2,7 @@
 // installation, and its framework says how the site is served, unless a Procfile does.
 
 import { join } from "node:path";
+import { isRecord } from "../../../base/encoding/try-parse-json.ts";
 import type { Fields } from "../import/draft.ts";
 import { readText } from "../import/files.ts";
 import { parseProcfile } from "../import/procfile.ts";
@@ -47,10 +48,11 @@ export function detectProject(directory: string, domains: readonly string[]): Ap
   notes.push(...recipes.toReversed().flatMap((recipe) => recipe.notes ?? []));
   if (project.has(".env"))
     notes.push(".env is never uploaded. `portal secrets import .env` stores its values.");
+  const mayOverlap = framework.sharesData && recipes.some(({ keep }) => keep?.length);
   return {
     settings: {
       ...settingsOfRecipes(recipes),
-      ...served,
+      ...(mayOverlap ? withStartFirst(served) : served),
       ...(framework.needsContentLength && { streamRequests: false }),
     },
     notes,
@@ -67,6 +69,14 @@ function mayBeDevelopmentServer(project: Project, command: string): boolean {
 function settingsOfServing(serving: Serving): Fields {
   if ("run" in serving) return { processes: { web: serving.checks ? serving : serving.run } };
   return "static" in serving ? serving : {};
+}
+
+/** A web process with kept data would otherwise stop before its successor starts. */
+function withStartFirst(served: Fields): Fields {
+  if (!isRecord(served.processes) || !served.processes.web) return served;
+  const { web } = served.processes;
+  const own = { ...(isRecord(web) ? web : { run: web }), update: { order: "start-first" } };
+  return { ...served, processes: { ...served.processes, web: own } };
 }
 
 function settingsOfRecipes(recipes: readonly Recipe[]): Fields {

@@ -25,6 +25,7 @@ import { type CreateRequest, createRequestSchema } from "../api/worker-requests.
 import { needsGrant } from "../tokens/spec-rules.ts";
 import { latestDeploy, redeployed } from "../workers/roll-back.ts";
 import { specOfRequest } from "../workers/spec-of-request.ts";
+import { chooseOrders } from "./deploy-order.ts";
 
 /** Both functions are called again after a concurrent change. */
 export type DeploySettings = CompleteSettings | SettingsEdit;
@@ -62,7 +63,13 @@ interface Wanted {
   readonly secrets: WorkerSpec["secrets"];
 }
 
-type DeployPlan = Next & { readonly spec: WorkerSpec; readonly note?: string };
+type DeployPlan = Next & {
+  readonly spec: WorkerSpec;
+  /** It is shown only if the deploy changes the worker. */
+  readonly note?: string;
+  /** These are shown in any case. */
+  readonly orderNotes?: readonly string[];
+};
 
 /** Throws a ControlError if the resulting specification is invalid. */
 export async function planDeploy(history: WorkerHistory, wanted: Wanted): Promise<DeployPlan> {
@@ -135,13 +142,18 @@ function replaceSettings(
   refuseSecretsAsVariables({ ...complete, name }, Object.keys(complete.secrets));
   const requested = specOfRequest(check(createRequestSchema, complete, "The worker"), name);
   const { whenCutOff: _, ...others } = requested;
-  const spec = withCount(hasShownRunOn(request, current ?? others) ? others : requested, current);
-  if (!current) return { spec };
+  const { spec, notes: orderNotes } = chooseOrders(
+    withCount(hasShownRunOn(request, current ?? others) ? others : requested, current),
+    request,
+    { current, hadKeptData: revisions.some((it) => it.spec.keep?.length) },
+  );
+  if (!current) return { spec, orderNotes };
   const hasToken = current.isolated || latestDeploy(revisions, current).spec.isolated;
   const grants = hasToken ? omittedGrants(spec, current, defaults) : [];
   const names = grants.map(([path]) => path.join(".")).join(", ");
   return {
     spec: withStoredStop(check(workerSpecSchema, withEdits(spec, grants), "The worker"), current),
+    orderNotes,
     note: names && `Keeping the settings that an operator has granted: ${names}.`,
     ...(artifact.sha256 === current.artifact?.sha256 && { reason: redeployed }),
   };

@@ -108,6 +108,7 @@ export async function deploy(
     : await createWorker(uploader, plan.spec);
   if (plan.note && changed.isNew) observer.note(plan.note);
   await observer.onCommit(changed, summaryOf(changed, artifact, stored));
+  for (const line of plan.orderNotes ?? []) observer.note(line);
   const changes = { code: true, secrets: Object.keys(values) };
   for (const line of await findLeftBehind(store, changed.record.spec, changes)) observer.note(line);
   for (const line of await findOldValues(store, changed, history)) observer.note(line);

@@ -27,6 +27,7 @@ import {
 } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { describeAllocation, isHealthy, isResponsive, type ReplicaSet } from "./replica-set.ts";
+import { awaitsPredecessor, startsFirst } from "./single-instance.ts";
 
 /**
  * Delay before an instance that its agent has given up is rescheduled. It doubles with each
@@ -55,11 +56,13 @@ export function planService(builder: PlanBuilder, replicaSet: ReplicaSet): Pendi
   stopSurplus(builder, replicaSet);
   recordExits(builder, replicaSet.worker, replicaSet.exits);
   if (replicaSet.isWaiting) return { replicaSet, slots: [] };
-  const { fresh, stale, exits, spec } = replicaSet;
+  const { fresh, stale, exits } = replicaSet;
   let missing = desiredCount(replicaSet) - fresh.length - stale.length - exits.length;
-  if (spec.update.order === "start-first" && stale.length > 0)
-    missing += allowedSurge(builder, replicaSet);
-  return missing > 0 ? freeSlots(builder, replicaSet, missing) : { replicaSet, slots: [] };
+  if (startsFirst(replicaSet) && stale.length > 0) missing += allowedSurge(builder, replicaSet);
+  if (missing <= 0) return { replicaSet, slots: [] };
+  if (!awaitsPredecessor(builder, replicaSet)) return freeSlots(builder, replicaSet, missing);
+  replicaSet.pending += missing;
+  return { replicaSet, slots: [] };
 }
 
 /** Lists the instances of the newest generation that have failed and stay down. */
@@ -141,7 +144,7 @@ function stopSurplus(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { fresh, exits, spec, worker } = replicaSet;
   const wanted = desiredCount(replicaSet);
   const why = replicaSet.record.stopped ? "the worker is stopped" : "the worker was scaled down";
-  const isStartFirst = spec.update.order === "start-first";
+  const isStartFirst = startsFirst(replicaSet);
   // With `start-first`, an old instance stays until its replacement is healthy.
   const replaced =
     fresh.length + exits.length - (isStartFirst ? countUnhealthy(builder, replicaSet) : 0);
@@ -283,7 +286,7 @@ function reschedulingDelayMs({ spec }: ReplicaSet, setback: SetbackRecord): numb
 export function replaceStale(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { stale, spec, worker } = replicaSet;
   if (stale.length === 0 || replicaSet.isWaiting) return;
-  if (spec.update.order === "start-first") {
+  if (startsFirst(replicaSet)) {
     const why =
       "With update.order start-first, an update needs capacity for one extra instance; stop-first can reuse the old instance's capacity.";
     // The advice does not help an instance that only has to leave its agent.
@@ -293,6 +296,7 @@ export function replaceStale(builder: PlanBuilder, replicaSet: ReplicaSet): void
     if (replicaSet.unplaced > 0 && isUpdate) builder.addReason(worker.name, why);
     return;
   }
+  if (awaitsPredecessor(builder, replicaSet)) return;
   const { maxParallel } = spec.update;
   let changing = countUnhealthy(builder, replicaSet) + replicaSet.pending;
   let down = changing + stale.filter((allocation) => !isResponsive(allocation)).length;

@@ -18,6 +18,7 @@ export const orderFactsSchema = z.object({
     dependsOn: z.array(z.string()).optional(),
     resources: z.object({ cpu, memoryBytes }),
     placement: z.object({ apartFrom: placementSchema.shape.apartFrom }),
+    update: z.object({ order: z.string().optional() }).optional(),
   }),
 });
 

@@ -19,11 +19,14 @@ export function cutOffPolicy(spec: RequestedSpec): CutOffPolicy {
   return hasKeptData(spec) ? "pinned" : "stop";
 }
 
-/** Whether the worker receives traffic, and already runs beside its replacement in every update. */
-export function overlapsInUpdates(spec: RequestedSpec): boolean {
+/**
+ * Whether the worker receives traffic, and need not stop for a replacement. It either runs beside
+ * that in every update, or is a site whose kept data rules out a replacement on another machine.
+ */
+export function mayKeepServing(spec: RequestedSpec): boolean {
   const { kind, schedule, site, expose, publish, update } = spec;
-  const hasTraffic = Boolean(site || expose || publish);
-  return kind === "service" && !schedule && hasTraffic && update.order === "start-first";
+  if (kind !== "service" || schedule || !(site || expose || publish)) return false;
+  return update.order === "start-first" || (site !== undefined && hasKeptData(spec));
 }
 
 /** Whether an instance whose agent is lost serves until one on another machine has taken over. */
@@ -37,7 +40,7 @@ export function staysWithData(spec: RequestedSpec): boolean {
 }
 
 function keepsServing(spec: RequestedSpec): boolean {
-  return overlapsInUpdates(spec) && spec.whenCutOff !== "stop";
+  return mayKeepServing(spec) && spec.whenCutOff !== "stop";
 }
 
 function hasKeptData({ kind, keep = [] }: RequestedSpec): boolean {

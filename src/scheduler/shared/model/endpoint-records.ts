@@ -14,6 +14,8 @@ export const endpointRecordSchema = z.object({
   state: z.enum(["ready", "unready", "draining"]),
   /** A ready instance that seems to be frozen gets traffic only if no other instance can take it. */
   isSuspect: z.boolean().optional(),
+  /** Present while the process is being replaced. A client may wait this long for its successor. */
+  waitMs: z.number().optional(),
   /** Agents with the same value reach the instance over loopback, and all others at `host`. */
   machine: z.string(),
   host: z.string(),

@@ -167,7 +167,7 @@ export const updateSchema = z.strictObject({
     .enum(["stop-first", "start-first"])
     .default(defaultUpdateOrder({}))
     .describe(
-      "`stop-first` stops an old instance before its replacement starts. `start-first` runs both until the new one is healthy, and needs capacity for both. Default: `start-first` for a site and for an app's process with `expose` or `publish`, and otherwise `stop-first`.",
+      "`stop-first` stops an old instance before its replacement starts. `start-first` runs both until the new one is healthy, and needs capacity for both. Default: `start-first` for a site and for an app's process with `expose` or `publish`, and otherwise `stop-first`. A process that is first deployed with `keep` and one instance gets `stop-first`.",
     ),
   maxParallel: z
     .number()

@@ -1,8 +1,10 @@
-// The defaults of `update` that depend on a worker's other settings. No other code chooses an order.
+// The defaults of `update` that depend on a worker's other settings.
 //
 // `start-first` keeps a service available, because the old instances serve until the new ones are
 // healthy. It also runs both at once, which a queue consumer, a scheduler such as Celery beat or a
 // database may not tolerate. So only a process that receives traffic starts first.
+//
+// The first deploy of a single instance with kept data overrides this. See deploy-order.ts.
 
 type UpdateOrder = "stop-first" | "start-first";
 

@@ -254,7 +254,7 @@ const plainSpecSchema = z.strictObject({
     .enum(["stop", "run-on"])
     .optional()
     .describe(
-      "What an instance does while its agent has no contact with the cluster. `stop` ends it before a replacement can start, and `run-on` keeps it running beside the replacement. Default: `stop`, but a `start-first` service with `site`, `expose` or `publish` keeps serving.",
+      "What an instance does while its agent has no contact with the cluster. `stop` ends it before a replacement can start, and `run-on` keeps it running beside the replacement. Default: `stop`, but a `start-first` service with `site`, `expose` or `publish` keeps serving, and so does a site with `keep`.",
     ),
 });
 

@@ -65,6 +65,8 @@ export function django(project: Project): FrameworkRecipe | undefined {
       ...(media ? [media] : project.find("media")),
     ],
     needsContentLength: true,
+    // SQLite locks its database, and Django's storage never overwrites an upload.
+    sharesData: true,
     serving: gunicorn(wsgi ?? `${module.split(".")[0]}.wsgi`),
     notes: advice.flatMap(([applies, text]) => (applies ? `In Django's settings, ${text}.` : [])),
   };

@@ -19,6 +19,8 @@ export interface FrameworkRecipe extends Recipe {
   readonly requirement?: string;
   /** Whether the framework reads no chunked request. */
   readonly needsContentLength?: boolean;
+  /** Whether two processes can use the data that the framework keeps at the same time. */
+  readonly sharesData?: boolean;
   /** Whether the packages that the project lists are only tools for its authors. */
   readonly needsNoPackages?: boolean;
 }
