@@ -5,12 +5,14 @@
 // compares it with the validators.
 import { createRequestSchema } from "../../dist/src/scheduler/commands/api/worker-requests.js";
 import {
+  extensionKeys,
   fileSchema,
   reservedFields,
   shortForms,
   siteShape,
   workerFields,
 } from "../../dist/src/scheduler/commands/app-file/file-schema.js";
+import { typedEntrySchema } from "../../dist/src/scheduler/commands/app-file/keep-entries.js";
 import { textKeys } from "../../dist/src/scheduler/commands/app-file/scalar-text.js";
 import {
   processSchema,
@@ -58,6 +60,11 @@ export function topLevelKeys() {
     const expandsString = validator.parse("text") !== "text";
     keys[key] = expandsString ? either(field, field.items ?? string) : field;
   }
+  keys.keep = {
+    ...keys.keep,
+    description: `${keys.keep.description} \`{ file: PATH }\` or \`{ directory: PATH }\` states the type of a path.`,
+    items: { anyOf: [keys.keep.items, ...inputSchema(typedEntrySchema).anyOf] },
+  };
   keys.app = either({ ...keys.app, ...string }, unquoted);
   keys.environment = { ...worker.environment, description: keys.environment.description };
   keys.processes.additionalProperties = either(string, { type: "object" });
@@ -102,6 +109,7 @@ function settingsOf(keys) {
   return {
     type: "object",
     properties: mapValues(keys, orNull),
+    patternProperties: { [extensionKeys.source]: {} },
     // Editors show `errorMessage` instead of asking for null.
     additionalProperties: { type: "null", errorMessage: "Unknown setting." },
   };

@@ -13,7 +13,7 @@ import { fieldsOf, fieldTable, inputSchema, missingDescriptions } from "./schema
 import { links } from "./worker-fields-page.mjs";
 
 const introduction = `\`portal.yaml\` describes one app, and [\`portal deploy\`](../apps/deploy.md) applies it. At the top level and in a process, a key without a
-value counts as omitted. Anchors and merge keys (\`<<\`) work, but extension keys such as \`x-defaults\` are refused.`;
+value counts as omitted. Anchors and merge keys (\`<<\`) work. In both places, keys that start with \`x-\` are ignored, so they can hold anchors.`;
 
 const editors = `With the JSON Schema \`portal.schema.json\`, an editor completes keys, shows their descriptions and defaults, and marks unknown keys and wrong
 types. It needs yaml-language-server, which Red Hat's YAML extension for VS Code includes.

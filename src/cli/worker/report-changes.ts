@@ -1,6 +1,7 @@
 // Reports the result of a command that changes workers, as text or JSON, and waits for the change
 // if requested.
 
+import { InterruptedError, OperationError } from "../../base/operation-error.ts";
 import type { DeployObserver } from "../../scheduler/commands/deploy/deploy.ts";
 import { findLeftBehind } from "../../scheduler/commands/deploy/left-behind.ts";
 import { findOldValues } from "../../scheduler/commands/deploy/old-values.ts";
@@ -11,7 +12,7 @@ import { addressProblems, addressStates } from "../../scheduler/planner/plan/add
 import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import type { Applied } from "../../scheduler/shared/changes/apply-workers.ts";
 import type { Author, Changed } from "../../scheduler/shared/changes/worker-changes.ts";
-import { unkeptEventKind } from "../../scheduler/shared/model/kept-data.ts";
+import { newPathEventKind, unkeptEventKind } from "../../scheduler/shared/model/kept-data.ts";
 import { prefixes } from "../../scheduler/shared/model/keys.ts";
 import { eventRecordSchema } from "../../scheduler/shared/model/records.ts";
 import { domainsOf } from "../../scheduler/shared/model/site.ts";
@@ -117,9 +118,16 @@ export async function waitIfRequested(
   if (!shouldWait(run, flags)) return;
   const print = (line: string) => void run.printText(spellQuotedCommands(line, run.cli.name));
   using output = flags.showsOutput ? new CommandOutput(store, print) : undefined;
-  await waitForChanges(store, changes, { print, output, timeoutMs: flags.waitTimeout });
+  await waitForChanges(store, changes, { print, output, timeoutMs: flags.waitTimeout }).catch(
+    async (error: unknown) => {
+      // A kept path of the wrong type may be the cause.
+      if (error instanceof OperationError && !(error instanceof InterruptedError))
+        await printDataEvents(run, store, changes, [newPathEventKind]);
+      throw error;
+    },
+  );
   await printUrls(run, store, changes);
-  await warnOfUnkeptFiles(run, store, changes);
+  await printDataEvents(run, store, changes, [newPathEventKind, unkeptEventKind]);
 }
 
 /** Prints the URLs of the changed sites, and warns of problems such as a missing certificate. */
@@ -146,22 +154,23 @@ async function printUrls(
   }
 }
 
-/** Prints the agents' warnings about data in the releases that the changes have replaced. */
-async function warnOfUnkeptFiles(
+/** Prints the agents' notes about new kept paths, or their warnings about data in replaced releases. */
+async function printDataEvents(
   run: CommandRun,
   store: Author["store"],
   changes: readonly AwaitedChange[],
+  kinds: readonly string[],
 ): Promise<void> {
   const deployed = changes.flatMap((it) => ("record" in it && it.record.spec.artifact ? [it] : []));
   if (deployed.length === 0) return;
-  // The changes have succeeded, even if this user may not read events.
+  // The outcome of the changes is the same if this user may not read events.
   const { entries } = await store.read([prefixes.events]).catch(() => ({ entries: [] }));
   for (const { record, revision } of deployed) {
     const recent = entries.filter(({ createRevision }) => createRevision > revision);
     const messages = recordsUnder(recent, prefixes.events, eventRecordSchema)
-      .filter(({ kind, worker }) => kind === unkeptEventKind && worker === record.spec.name)
-      .map(({ message }) => message);
-    for (const message of new Set(messages)) run.cli.note(`Warning: ${message}`);
+      .filter(({ kind, worker }) => kinds.includes(kind) && worker === record.spec.name)
+      .map(({ kind, message }) => (kind === unkeptEventKind ? `Warning: ${message}` : message));
+    for (const message of new Set(messages)) run.cli.note(message);
   }
 }
 

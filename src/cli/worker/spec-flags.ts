@@ -116,6 +116,7 @@ export function settingsOfFlags(
     dumpCommand: noFlag,
     user: flags.runAs,
     keep: flags.keep,
+    keepTypes: noFlag,
     discard: flags.discard,
     assets: flags.assets,
     dataOf: noFlag,

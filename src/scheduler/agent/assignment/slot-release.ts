@@ -179,14 +179,14 @@ export class SlotRelease {
 
   #open(order: OrderRecord): ReleaseHandle | undefined {
     const { worker: name, spec } = order;
-    const { artifact, user, keep, dataOf, buildCommand, directory = "" } = spec;
+    const { artifact, user, keep, keepTypes, dataOf, buildCommand, directory = "" } = spec;
     const build = buildCommand && JSON.stringify([directory, buildCommand]);
     // `worker exec` uses its worker's release, so that it does not have to build another one.
     // The processes of an app use that of their main worker for the same reason.
     const worker = spec.partOf ?? (build && dataOf && isOneOffName(name) ? dataOf : name);
     const assets = assetsOf(spec);
     if (!artifact) return undefined;
-    const request = { worker, artifact, user, keep, assets, dataOf, build };
+    const request = { worker, artifact, user, keep, keepTypes, assets, dataOf, build };
     return this.#releases?.open(request, { order, pause: (until) => this.#pauseUntil(until) });
   }
 }

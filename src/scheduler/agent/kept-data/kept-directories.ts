@@ -17,6 +17,7 @@ import {
   isWithin,
   saveWritten,
 } from "../../shared/kept-data/written-files.ts";
+import { isDeclaredFile, type KeepTypes } from "../../shared/model/kept-data.ts";
 import { findDataFirst } from "./compat/tolerated-files.ts";
 import { DataContracts, type DataContractsOptions } from "./data-contracts.ts";
 import { KeptLinker, linkTarget } from "./kept-linker.ts";
@@ -41,6 +42,7 @@ export interface LinkOptions extends ChangeOptions {
   readonly sources: () => Promise<readonly InstalledRelease[]>;
   /** The users of all releases that share the data. */
   readonly users: readonly (string | undefined)[];
+  readonly types?: KeepTypes | undefined;
 }
 
 export class KeptDirectories {
@@ -111,13 +113,21 @@ export class KeptDirectories {
       await this.#disk.allowTraversal(dirname(folder));
       await this.#dependencies.admitOnly(folder, options.users);
       const linker = this.#createLinker(worker, inventory, options);
+      const filled = this.contracts.recordOf(worker)?.filled?.map(({ path }) => path) ?? [];
+      let hasNewType = false;
+      for (const kept of inventory.paths) {
+        if (!keep.includes(kept.path) || isDeclaredFile(options.types, kept.path) !== !kept.isFile)
+          continue;
+        if (await linker.changeType(kept, filled.includes(kept.path))) hasNewType = true;
+      }
       await linker.link(release, keep);
-      if (added.length === 0) return;
+      if (added.length === 0 && !hasNewType) return;
       const sources = await options.sources();
       // A new directory must contain the links to the kept paths inside it, and no copies of them.
       if (inventory.paths.some(({ path }) => added.some((outer) => isWithin(path, outer))))
         for (const source of sources) await linker.link(source, []);
-      for (const path of added) await linker.adopt(path, release, sources);
+      for (const path of added)
+        await linker.adopt(path, release, sources, isDeclaredFile(options.types, path));
       await linker.link(release, keep);
       // The release that is being replaced needs the links too, because it still receives data.
       for (const source of sources) if (source.isInUse) await linker.link(source, []);

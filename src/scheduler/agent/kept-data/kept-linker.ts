@@ -55,7 +55,7 @@ import {
   mergeWritten,
 } from "../../shared/kept-data/written-files.ts";
 import { isFileName } from "../../shared/model/kept-data.ts";
-import type { KeptNotices } from "./kept-notices.ts";
+import { type KeptNotices, typeName } from "./kept-notices.ts";
 
 export interface KeptLinkerOptions {
   readonly dataFolder: string;
@@ -123,9 +123,14 @@ export class KeptLinker {
   /**
    * Starts to keep `path`, with the contents of the first source in which the worker has written to
    * it, or else with those of the code. The running code's files win over those of `release`, whose
-   * deploy may yet fail.
+   * deploy may yet fail. `asFile` is the type that the owner has declared, if any.
    */
-  async adopt(path: string, release: InstalledRelease, sources: readonly InstalledRelease[]) {
+  async adopt(
+    path: string,
+    release: InstalledRelease,
+    sources: readonly InstalledRelease[],
+    asFile?: boolean,
+  ) {
     const disk = this.#disk;
     const findWriters = async () => {
       const found = await Promise.all(sources.map((source) => findWritten(disk, source, path)));
@@ -140,7 +145,12 @@ export class KeptLinker {
       let copy = await findSource(writers);
       const prepared = await findEntry(disk, this.#folder, path);
       const example = copy ?? (await findCopy(disk, sources, path));
-      const isFile = example?.isFile ?? prepared?.isFile ?? isFileName(path);
+      if (copy && asFile === !copy.isFile)
+        throw new Error(
+          `it is declared as a ${typeName(asFile)}, but ${join(copy.release.path, path)} is a ${typeName(copy.isFile)}. Correct its type in \`keep\``,
+        );
+      const known = asFile ?? example?.isFile ?? prepared?.isFile;
+      const isFile = known ?? isFileName(path);
       if (isFile && !platform.hasFileLinks)
         throw new Error("this system can keep only directories");
       const target = join(this.#folder, entryName(path, isFile));
@@ -158,6 +168,8 @@ export class KeptLinker {
         await this.#noteReplacing(running.map((it) => relative(this.#options.dataFolder, it.path)));
       const source = copy?.isFile === isFile ? copy.release : undefined;
       await this.#create(path, target, source, canRename);
+      if (known === undefined)
+        await this.#dependencies.notices.noteGuessedType(this.#options.worker, path, isFile);
       if (isFile) return;
       const { directory } = await this.#register(path);
       if (writers.length === 0 && source && source !== release)
@@ -170,6 +182,36 @@ export class KeptLinker {
         );
       }
     });
+  }
+
+  /**
+   * Turns a kept directory into a kept file or the reverse, and returns true. A path with data stays
+   * as it is. So does one that `isFilled` in the store's record, because it would count as missing.
+   * The caller must link the releases again. After a crash, the next start of each one does that.
+   */
+  async changeType(kept: KeptPath, isFilled: boolean): Promise<boolean> {
+    const [disk, { worker }, { path, isFile }] = [this.#disk, this.#options, kept];
+    const isEmpty = async () => (await listContents(disk, kept.directory)).length === 0;
+    if (!isFilled && !kept.replacement && (await isEmpty())) {
+      await naming(path, async () => {
+        if (!isFile && !platform.hasFileLinks)
+          throw new Error("this system can keep only directories");
+        await this.#dependencies.pause();
+        // The processes may have written to it while they stopped.
+        if (!(await isEmpty())) return;
+        await disk.rename(
+          join(this.#folder, kept.name),
+          join(this.#folder, entryName(path, !isFile)),
+        );
+        await syncFolderIfPossible(disk, this.#folder);
+      });
+      if ((await this.#register(path)).isFile !== isFile) return true;
+    }
+    this.#dependencies.notices.warn(
+      worker,
+      `keeps ${path} as a ${typeName(isFile)}, although it is declared as a ${typeName(!isFile)}, because it has data. Correct the declaration, or give the ${typeName(!isFile)} another path`,
+    );
+    return false;
   }
 
   /**

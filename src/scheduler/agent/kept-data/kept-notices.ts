@@ -3,7 +3,7 @@
 import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
 import { createRescueFolder, rescueDays } from "../../shared/kept-data/rescue-folders.ts";
 import type { InstalledRelease } from "../../shared/kept-data/written-files.ts";
-import { unkeptEventKind } from "../../shared/model/kept-data.ts";
+import { newPathEventKind, unkeptEventKind } from "../../shared/model/kept-data.ts";
 import { keys } from "../../shared/model/keys.ts";
 import { isApp } from "../../shared/model/processes.ts";
 import { workerRecordSchema } from "../../shared/model/records.ts";
@@ -68,13 +68,9 @@ export class KeptNotices {
   /** A kept directory such as db/ would otherwise hide new migrations without a trace. */
   async warnOfIgnored(worker: string, shown: string, example: string): Promise<void> {
     const path = shown.replace(/\/$/, "");
-    // The wording of a warning must not fail an installation.
-    const found = await this.#dependencies.store.readKeys([keys.worker(worker)]).catch(() => {});
-    const record = found?.entries[0] && parseKnownPart(workerRecordSchema, found.entries[0]);
-    const remedy =
-      record && isApp(record.spec)
-        ? `by adding /${path} to \`exclude\` in portal.yaml`
-        : `with --exclude /${path}`;
+    const remedy = (await this.#isApp(worker))
+      ? `by adding /${path} to \`exclude\` in portal.yaml`
+      : `with --exclude /${path}`;
     this.warn(
       worker,
       shown === path
@@ -82,4 +78,27 @@ export class KeptNotices {
         : `keeps ${path}/, so it ignores the deployed files there, such as ${example}. Move code out of that directory, and omit the rest ${remedy}`,
     );
   }
+
+  /** Says which type a new path has got from its name, and how to choose the other. */
+  async noteGuessedType(worker: string, path: string, isFile: boolean): Promise<void> {
+    const other = typeName(!isFile);
+    const remedy = (await this.#isApp(worker))
+      ? `list it in \`keep\` as \`{ ${other}: ${path} }\` and deploy again`
+      : `run \`portal worker set ${worker} 'keepTypes.${isFile ? "directories" : "files"}=[${path}]'\``;
+    const what = isFile ? "a file, which the program may create" : "a new, empty directory";
+    const message = `${worker} keeps ${path} as ${what}. If it should be a ${other}, ${remedy}`;
+    const { agent } = this.#options;
+    void this.#dependencies.events.write([{ kind: newPathEventKind, worker, agent, message }]);
+  }
+
+  /** The wording of a message must not fail an installation. */
+  async #isApp(worker: string): Promise<boolean> {
+    const found = await this.#dependencies.store.readKeys([keys.worker(worker)]).catch(() => {});
+    const record = found?.entries[0] && parseKnownPart(workerRecordSchema, found.entries[0]);
+    return record ? isApp(record.spec) : false;
+  }
+}
+
+export function typeName(isFile: boolean): "file" | "directory" {
+  return isFile ? "file" : "directory";
 }

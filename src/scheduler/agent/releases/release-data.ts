@@ -12,6 +12,7 @@ import type { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { settlesWithin } from "../../../io/time/delay.ts";
 import type { InstalledRelease } from "../../shared/kept-data/written-files.ts";
+import type { KeepTypes } from "../../shared/model/kept-data.ts";
 import { releaseSlot } from "../../shared/model/names.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";
 import { UnavailableDataError } from "../kept-data/data-contracts.ts";
@@ -27,6 +28,7 @@ export interface DataUse {
   /** The worker that the data belongs to. */
   readonly owner: string;
   readonly keep: readonly string[];
+  readonly types?: KeepTypes | undefined;
   readonly runsAs: string | undefined;
   readonly user: ReleaseUser | undefined;
 }
@@ -164,7 +166,7 @@ export class ReleaseData {
       const { replaced } = await kept.check(owner, path, keep);
       if (replaced.some((it) => it !== path)) await this.#takeOver(owner, pause, isInstalling);
       const sharers = this.#sharing(owner).map(({ runsAs }) => runsAs);
-      const options = { sources: () => releasesOf(owner), users: sharers, pause };
+      const options = { sources: () => releasesOf(owner), users: sharers, pause, types: use.types };
       await files.inStaging((trash) => kept.link(owner, keep, own, { ...options, trash }));
       // A worker that only shares the data, such as root's backup job, must not lock out its owner.
       const main = [...this.#uses].find((it) => it.worker === owner && worker !== owner);

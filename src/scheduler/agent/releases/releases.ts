@@ -13,6 +13,7 @@ import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
 import { delay } from "../../../io/time/delay.ts";
 import type { InstalledRelease } from "../../shared/kept-data/written-files.ts";
 import { type Artifact, releaseId } from "../../shared/model/artifact.ts";
+import type { KeepTypes } from "../../shared/model/kept-data.ts";
 import { releaseSlot } from "../../shared/model/names.ts";
 import { isAuthError } from "../../shared/store/auth-errors.ts";
 import type { Store } from "../../shared/store/store.ts";
@@ -35,6 +36,7 @@ export interface ReleaseRequest {
   readonly build?: string | undefined;
   readonly assets?: readonly AssetDirectory[];
   readonly keep?: readonly string[] | undefined;
+  readonly keepTypes?: KeepTypes | undefined;
   /** The worker whose kept directories the release links to. Default: `worker`. */
   readonly dataOf?: string | undefined;
 }
@@ -113,7 +115,15 @@ export class Releases {
     use.handles++;
     if (user) this.#users.add(user);
     const { worker, dataOf: owner = worker, keep = [] } = request;
-    const data = { path, worker, owner, keep, runsAs: request.user, user };
+    const data = {
+      path,
+      worker,
+      owner,
+      keep,
+      types: request.keepTypes,
+      runsAs: request.user,
+      user,
+    };
     this.#data.add(data);
     return {
       path,

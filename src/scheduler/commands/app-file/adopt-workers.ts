@@ -24,6 +24,7 @@ import type { Fields } from "../import/draft.ts";
 import { type AppFile, runOf } from "./app-file.ts";
 import type { AppDraft } from "./detect-project.ts";
 import { reservedFields } from "./file-schema.ts";
+import { joinKeepEntries } from "./keep-entries.ts";
 
 /** Describes the worker and its siblings APP.NAME. Throws a ControlError if their secrets conflict. */
 export async function describeWorkers(store: Store, record: WorkerRecord): Promise<AppDraft> {
@@ -73,8 +74,8 @@ export async function describeWorkers(store: Store, record: WorkerRecord): Promi
     const name = other.name.slice(main.name.length + 1);
     processes[name] = processOf(spec, other, (it) => it in processSchema.shape);
   }
+  const keep = main.keep && joinKeepEntries(main.keep, main.keepTypes);
   const {
-    keep,
     discard,
     buildCommand: build,
     releaseCommand: release,

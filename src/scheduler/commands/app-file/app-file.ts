@@ -19,11 +19,13 @@ import { specOfRequest } from "../workers/spec-of-request.ts";
 import {
   fileSchema,
   reservedFields,
+  settingsIn,
   shortForms,
   siteShape,
   withoutNulls,
   workerFields,
 } from "./file-schema.ts";
+import { splitKeepEntries } from "./keep-entries.ts";
 import { preserveScalarText } from "./scalar-text.ts";
 import { defaultRestart, withWebDefaults } from "./supervision-defaults.ts";
 
@@ -59,7 +61,7 @@ export function parseAppFile(text: string, file: string, app: string): AppFile {
     const data = dataOf(document, lines, file);
     const settings = check(
       fileSchema,
-      isRecord(data) ? withStaticWeb(withoutNulls(data)) : data,
+      isRecord(data) ? withStaticWeb(settingsIn(data)) : data,
       file,
     );
     const { processes, exclude, secrets } = settings;
@@ -128,6 +130,7 @@ function requestOf(settings: z.output<typeof fileSchema>, main: string, name: st
     name,
     site: isSite ? merged(Object.fromEntries(site), own.site) : undefined,
     ...Object.fromEntries(shared),
+    ...splitKeepEntries(settings.keep),
     environment: merged(environment, own.environment),
     processes: Object.fromEntries(Object.entries(others).map(([key, it]) => [key, spellOut(it)])),
   }) as CreateRequest;

@@ -17,6 +17,7 @@ const probe = (keys: string) => main(`checks: { live: { probe: { ${keys} } } }`)
 /** These valid files use every key. Each is small, because its variations are parsed too. */
 const samples = [
   `keep: [data]\ndiscard: [tmp]\nexclude: [test]\nsecrets: [KEY]\nenvironment: { A: b }\n${web}`,
+  `keep: [{ file: a }, { directory: b }]\n${web}`,
   `keep: [data]\nbuild: a\nrelease: b\nbackup: c\ndump: d\n${web}`,
   "domains: [a.test]\nredirects: [b.test]\nstatic: { /: dist }\nfallback: /index.html",
   `compress: false\ntrustedProxies: ["::1"]\nresponseTimeoutMs: 1000\nstreamRequests: true\n${main("expose: { port: 80 }")}`,
@@ -45,6 +46,7 @@ const samples = [
 ];
 
 const spellings = [
+  `x-defaults: { count: 2 }\n${main("x-note: [1]")}`,
   `app: 2048\n${web}`,
   "app: shop\ndomains: a.test\nredirects: b.test\ntrustedProxies: 10.0.0.0/8\nstatic: dist",
   "domains: a.test\nstatic: dist\nprocesses:\n  web:",
@@ -62,7 +64,10 @@ test.each([
   "app: shop",
   "- name: web",
   "name: web\nrun: { shell: serve }",
-  `x-defaults: { count: 2 }\n${web}`,
+  `xdefaults: { count: 2 }\n${web}`,
+  `keep: [{ folder: a }]\n${web}`,
+  `keep: [{ file: a, directory: b }]\n${web}`,
+  main("keepTypes: { files: [a] }"),
   `env: { A: b }\n${web}`,
   `environment: { A-B: c }\n${web}`,
   `domains: https://a.test\n${web}`,

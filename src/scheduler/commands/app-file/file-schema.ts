@@ -81,10 +81,19 @@ export const shortForms = {
 
 /** These fields of a worker have their own place in the file, or come from elsewhere. */
 export const reservedFields =
-  /^(name|taskName|artifact|secrets|processes|partOf|keep|discard|(build|release|backup|dump)Command)$/;
+  /^(name|taskName|artifact|secrets|processes|partOf|keep|keepTypes|discard|(build|release|backup|dump)Command)$/;
+
+/** As in Compose, these keys are ignored at the top level and in a process, so that they can hold anchors. */
+export const extensionKeys = /^x-/;
+
+/** Removes the keys of the top level or of a process that are not settings. */
+export function settingsIn(fields: Fields): Fields {
+  const entries = Object.entries(withoutNulls(fields));
+  return Object.fromEntries(entries.filter(([key]) => !extensionKeys.test(key)));
+}
 
 function asProcess(value: unknown): unknown {
-  return isRecord(value) ? withoutNulls(value) : { run: value ?? undefined };
+  return isRecord(value) ? settingsIn(value) : { run: value ?? undefined };
 }
 
 /** A key whose items are all commented out has the value null, and counts as omitted. */

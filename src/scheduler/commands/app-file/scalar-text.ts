@@ -1,20 +1,38 @@
 // Keeps YAML from converting the values that portal.yaml and worker files pass to a program.
 
-import { type Document, isMap, isPair, visit } from "yaml";
+import { type Document, isMap, isPair, type Node, visit } from "yaml";
 
 /** Every scalar below one of these keys is text. */
 export const textKeys = /^(environment|command|arguments|labels|artifact)$/;
 
+/** Bounds the expansion of aliases that are nested or refer to themselves. */
+const maxCopiedNodes = 50_000;
+const maxDepth = 100;
+
 /**
  * Keeps plain scalars as strings in fields that expect strings, so that 1.10, 0755 and True reach
- * the program as written.
+ * the program as written. That includes the scalars that such a field gets through an alias.
  */
 export function preserveScalarText(document: Document): void {
   const isOfTexts = (node: unknown, at: number, path: readonly unknown[]) =>
     isPair(node) &&
     !(isMap(node.value) && isProcessName(path, at)) &&
     (textKeys.test(String(node.key)) || (String(node.key) === "run" && !isMap(node.value)));
+  let copiedNodes = 0;
   visit(document, {
+    // The anchor may also be used where a number is needed, so the alias is replaced with a copy.
+    Alias(_, alias, above) {
+      const copy = above.some(isOfTexts) && (alias.resolve(document)?.clone() as Node | undefined);
+      if (!copy) return undefined;
+      visit(copy, {
+        Node(_, node) {
+          delete node.anchor;
+          if (++copiedNodes > maxCopiedNodes || above.length > maxDepth)
+            throw new Error("its anchors expand to too many values");
+        },
+      });
+      return copy;
+    },
     Scalar(_, node, above) {
       if (
         node.value !== null &&

@@ -35,6 +35,7 @@ const rules: Readonly<Record<keyof WorkerSpec, Rule>> = {
   // `specOfRequest` keeps the directory inside the artifact.
   directory: unlessGranted((spec) => !!spec.artifact, "must be inside deployed code"),
   keep: free,
+  keepTypes: free,
   discard: free,
   assets: free,
   dataOf: unlessGranted((spec) => areOwn(spec, [spec.dataOf ?? ""]), "must be in the same app"),

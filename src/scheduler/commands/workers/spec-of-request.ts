@@ -106,6 +106,7 @@ function checkConsistency(spec: RequestedSpec): void {
   }
   for (const field of [
     "keep",
+    "keepTypes",
     "discard",
     "assets",
     "dataOf",

@@ -62,6 +62,8 @@ export async function checkProcesses(
     const what = "`responseTimeoutMs` and `streamRequests`";
     await requireNewAgents(store, spec.name, what, requestSettingsFeature);
   }
+  if (spec.keepTypes && !before?.keepTypes)
+    await requireNewAgents(store, spec.name, "the types of kept paths", "keepTypes");
   if (!isApp(spec)) {
     const names = Object.keys(before?.processes ?? {}).join(", ");
     if (names === "") return;

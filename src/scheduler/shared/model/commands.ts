@@ -18,6 +18,7 @@ export function commandJob(
   return workerSpecSchema.parse({
     ...{ name, environment, secrets, configuration, artifact, directory, user },
     ...{ keep, discard, dataOf, buildCommand, buildTimeoutMs },
+    ...(spec.keepTypes && { keepTypes: spec.keepTypes }),
     ...(spec.isolated && { isolated: true }),
     kind: "job",
     placement: { labels: spec.placement.labels },

@@ -13,6 +13,18 @@ export const pathSchema = z
   );
 
 export const keepSchema = z.array(pathSchema).max(32);
+export const keepTypesSchema = z
+  .strictObject({
+    files: keepSchema.optional().describe("The paths of `keep` that are files."),
+    directories: keepSchema.optional().describe("The paths of `keep` that are directories."),
+  })
+  .refine(
+    ({ files = [], directories = [] }) => !files.some((path) => directories.includes(path)),
+    "must not list a path as both a file and a directory",
+  );
+
+export type KeepTypes = z.output<typeof keepTypesSchema>;
+
 /** Agents match these patterns against names that the worker chooses, so backtracking is limited. */
 const patternSchema = z
   .string()
@@ -31,6 +43,12 @@ export const assetsSchema = z.array(pathSchema).max(32);
  */
 export function isFileName(path: string): boolean {
   return /\.(db3?|sqlite3?|json|csv|txt|log|env)$/i.test(path);
+}
+
+/** Returns whether the owner has declared the path a file, or undefined if it has no declared type. */
+export function isDeclaredFile(types: KeepTypes | undefined, path: string): boolean | undefined {
+  if (types?.files?.includes(path)) return true;
+  return types?.directories?.includes(path) ? false : undefined;
 }
 
 /**
@@ -75,6 +93,9 @@ export type DataRecord = z.output<typeof dataRecordSchema>;
 
 /** The kind of the event that warns about files that a worker has written into a release. */
 export const unkeptEventKind = "unkept-files";
+
+/** The kind of the event that says which type a new kept path has got. */
+export const newPathEventKind = "new-kept-path";
 
 /** The kind of the events that report that kept data is missing, and that it is back. */
 export const missingDataEventKind = "missing-data";

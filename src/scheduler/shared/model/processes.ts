@@ -49,12 +49,12 @@ export function processNameOf({ name, partOf = "" }: Pick<WorkerSpec, "name" | "
  */
 export function processSpecs(main: RequestedSpec): WorkerSpec[] {
   const { name: app, artifact, directory, keep, discard, buildCommand, buildTimeoutMs } = main;
-  const { secrets, user, isolated, dataOf = artifact && app } = main;
+  const { secrets, user, isolated, keepTypes, dataOf = artifact && app } = main;
   return Object.entries(main.processes ?? {}).map(([process, own]) => {
     const fields = {
       ...own,
       ...{ artifact, directory, keep, discard, dataOf, buildCommand, buildTimeoutMs },
-      ...{ secrets, user, isolated },
+      ...{ secrets, user, isolated, keepTypes },
       kind: own.kind ?? (own.schedule ? "job" : "service"),
       environment: { ...main.environment, ...own.environment },
       configuration: { ...main.configuration, ...own.configuration },

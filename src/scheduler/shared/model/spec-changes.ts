@@ -28,6 +28,7 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   artifact: "restart",
   directory: "restart",
   keep: "restart",
+  keepTypes: "restart",
   discard: "restart",
   assets: "restart",
   dataOf: "restart",

@@ -9,7 +9,13 @@
 import { z } from "zod";
 import { artifactSchema } from "./artifact.ts";
 import { milliseconds, scalar, withoutDefault } from "./field-types.ts";
-import { assetsSchema, discardSchema, isFileName, keepSchema } from "./kept-data.ts";
+import {
+  assetsSchema,
+  discardSchema,
+  isFileName,
+  keepSchema,
+  keepTypesSchema,
+} from "./kept-data.ts";
 import { nameSchema } from "./names.ts";
 import { exposeSchema, portsSchema, probeVariables, publishSchema } from "./ports.ts";
 import { placementSchema, resourcesSchema, scheduleSchema } from "./scheduling.ts";
@@ -134,6 +140,11 @@ const plainSpecSchema = z.strictObject({
     .optional()
     .describe(
       "Directories and files that survive deploys, relative to the top of the code. They pin the worker to one machine.",
+    ),
+  keepTypes: keepTypesSchema
+    .optional()
+    .describe(
+      "Says whether kept paths are files or directories. Otherwise the code or the name decides. A path that has data keeps its type.",
     ),
   discard: discardSchema
     .optional()
@@ -381,6 +392,7 @@ export const agentFeatures = [
   "artifact",
   "ports",
   "keep",
+  "keepTypes",
   "assets",
   "dataOf",
   "expose",
