@@ -17,6 +17,7 @@ import {
 } from "../../operations/server-backup/backup-settings.ts";
 import { isDumpSnapshot } from "../../operations/server-backup/dumps-catalog.ts";
 import {
+  homesIn,
   isDamaged,
   Repository,
   type Snapshot,
@@ -91,14 +92,16 @@ export async function list(run: CommandRun, words: string[]): Promise<void> {
       time: timeOf(it),
       server: it.hostname,
       ...workersIn(it),
+      ...(homesIn(it).length > 0 && { homes: homesIn(it) }),
       ...(isDamaged(it) && { isDamaged: true }),
     }))
-    .filter(({ data }) => app === undefined || data.includes(app));
+    .filter(({ data, homes = [] }) => app === undefined || [...data, ...homes].includes(app));
   if (run.isJson) return run.printJson({ backups, dumps });
   if (backups.length + dumps.length === 0)
     return run.cli.note(`There is no backup${app ? ` of ${app}` : ""}.`);
-  const rows = backups.map(({ id, time, server, data, partial }) => {
-    const names = data.map((name) => (partial.includes(name) ? `${name} (incomplete)` : name));
+  const rows = backups.map(({ id, time, server, data, homes = [], partial }) => {
+    const mark = (name: string) => (partial.includes(name) ? `${name} (incomplete)` : name);
+    const names = [...data.map(mark), ...homes.map((name) => `home of ${mark(name)}`)];
     return [id, time, server, names.join(", ")];
   });
   const damaged = new Set(all.filter(isDamaged).map((it) => it.short_id));

@@ -3,7 +3,7 @@
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { systemHost as host } from "../../io/process/system-host.ts";
-import { Repository, type Snapshot } from "../../operations/server-backup/repository.ts";
+import { Repository, type Snapshot, workersIn } from "../../operations/server-backup/repository.ts";
 import { restoreData } from "../../operations/server-backup/restore-data.ts";
 import { giveToApp } from "../../operations/server-backup/server-files.ts";
 import { rescueDays } from "../../scheduler/shared/kept-data/rescue-folders.ts";
@@ -33,7 +33,11 @@ export async function restore(
     // The incomplete data of another app is no reason to choose an earlier backup.
     const tags = snapshot.tags?.filter((tag) => tag === `partial=${worker}`) ?? [];
     const backup = describe(run, { ...snapshot, tags });
-    await run.printText(`${worker} will run on ${server.agent} with ${backup}.`);
+    await run.printText(
+      workersIn(snapshot).data.includes(worker)
+        ? `${worker} will run on ${server.agent} with ${backup}.`
+        : `The home directory of ${worker} on ${server.agent} will be replaced with ${backup}.`,
+    );
     for (const warning of warnings) run.cli.note(`Warning: ${warning}.`);
     if (!flags.yes) await confirm(run.cli);
     // Until here, a signal may simply terminate the process.

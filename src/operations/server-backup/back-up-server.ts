@@ -22,7 +22,7 @@ import {
 import { type BackupRecord, describeDamage } from "../../scheduler/shared/model/backups.ts";
 import { dataRecordSchema } from "../../scheduler/shared/model/kept-data.ts";
 import { keys } from "../../scheduler/shared/model/keys.ts";
-import { isName } from "../../scheduler/shared/model/names.ts";
+import { appOf, isName } from "../../scheduler/shared/model/names.ts";
 import { putJson, type Store, unchangedEntry } from "../../scheduler/shared/store/store.ts";
 import { checkBackupPrograms } from "./backup-programs.ts";
 import { destinationKey, readSettings } from "./backup-settings.ts";
@@ -97,10 +97,11 @@ export async function backUpWithoutStore(
   const known = parseJsonObject(await readTextFile(systemDisk, recordsPath(files))) ?? {};
   const workers = [...names.filter(isName), ...Object.keys(known)];
   const records = new Map(workers.map((it) => [it, dataRecordSchema.safeParse(known[it]).data]));
+  const apps = (await readTextFile(systemDisk, appsPath(files)))?.split("\n").filter(isName) ?? [];
   const problems: string[] = [];
   await saveFiles(
     server,
-    { records, tags: ["unverified"], position: undefined },
+    { records, apps, tags: ["unverified"], position: undefined },
     { ...dependencies, writer: writerOf(server, warn), saveStore: undefined },
     problems,
   );
@@ -125,8 +126,8 @@ async function runSteps(server: Server, attempt: Attempt, dependencies: BackupDe
   const { repository, forgetsDamaged } = dependencies;
   const writer = writerOf(server, dependencies.warn);
   await checkBackupPrograms();
-  const { records, tags } = await prepareData(server, attempt, dependencies);
-  const options = { records, tags, position: record.checked };
+  const { records, apps, tags } = await prepareData(server, attempt, dependencies);
+  const options = { records, apps, tags, position: record.checked };
   const saved = await saveFiles(server, options, { ...dependencies, writer }, problems);
   const linking = [...saved.data].flatMap(([worker, it]) => (it.outsideLinks[0] ? worker : []));
   if (linking.length > 0) record.withOutsideLinks = linking;
@@ -155,12 +156,14 @@ async function prepareData(
 ) {
   const { identity, files } = server;
   const held = [...cluster.data].filter(([, it]) => it.identity === identity && !it.isDeleting);
+  const apps = [...new Set([...cluster.workers.keys()].map(appOf))];
   // A full disk must not prevent the backup.
   await systemDisk
     .makeFolder(files.work)
     .then(() =>
       writeTextFile(systemDisk, recordsPath(files), JSON.stringify(Object.fromEntries(held))),
     )
+    .then(() => writeTextFile(systemDisk, appsPath(files), apps.join("\n")))
     .catch(() => {});
   const tags: string[] = [];
   for (const [worker, record] of held) {
@@ -170,7 +173,7 @@ async function prepareData(
     tags.push(stoppedTag(cluster, worker) ?? "");
     tags.push(...(await runBackupCommands(files, cluster, worker, dependencies, problems)));
   }
-  return { records: new Map(held), tags: tags.filter(Boolean) };
+  return { records: new Map(held), apps, tags: tags.filter(Boolean) };
 }
 
 /** A trial is due each day, for the first backup in a location, and for the first of an app. */
@@ -214,6 +217,10 @@ function writerOf({ identity, cluster }: Server, warn: Writer["warn"]): Writer {
 
 function recordsPath(files: ServerFiles): string {
   return join(files.work, "records.json");
+}
+
+function appsPath(files: ServerFiles): string {
+  return join(files.work, "apps.txt");
 }
 
 function dayOf(ms: number): number {

@@ -92,10 +92,7 @@ export async function collectData(
     data.failures.push(...failures);
     data.notices.push(...notices);
   }
-  await disk.walkTree(copies, (path, stats) => {
-    if (stats.isFile()) data.copies.push({ path, bytes: stats.size });
-    return true;
-  });
+  data.copies.push(...(await listCopies(copies)));
   data.required.push(...data.copies.map(({ path }) => join(copies, path)));
   const directories = paths.flatMap(({ directory, replacement }) =>
     replacement?.isFile ? [] : (replacement?.path ?? directory),
@@ -103,6 +100,15 @@ export async function collectData(
   // The search for databases has already reported a tree that cannot be walked.
   data.outsideLinks.push(...(await findOutsideLinks(directories, home).catch(() => [])));
   return data;
+}
+
+export async function listCopies(folder: string): Promise<CollectedData["copies"]> {
+  const copies: CollectedData["copies"] = [];
+  await disk.walkTree(folder, (path, stats) => {
+    if (stats.isFile()) copies.push({ path, bytes: stats.size });
+    return true;
+  });
+  return copies;
 }
 
 /** Matches the staged and rescued files in a directory, and the file system's own directory. */

@@ -20,6 +20,8 @@ export interface DatabaseSource {
   readonly directory: string;
   /** Restricts the search to this relative path. */
   readonly only?: string | undefined;
+  /** Whether the search omits a relative path, with everything below it. */
+  readonly isSkipped?: (path: string) => boolean;
 }
 
 export interface DatabaseCopies {
@@ -36,7 +38,7 @@ const maxDatabases = 500;
 
 /** Puts the copies at the same relative paths below `target`, which is on the disk of `scratch`. */
 export async function copyDatabases(
-  { worker, directory, only }: DatabaseSource,
+  { worker, directory, only, isSkipped }: DatabaseSource,
   target: string,
   { scratch, agentFolder }: Pick<ServerFiles, "scratch" | "agentFolder">,
 ): Promise<DatabaseCopies> {
@@ -44,6 +46,7 @@ export async function copyDatabases(
   let count = 0;
   await walkTree(directory, async (relative, stats, entry) => {
     if (only !== undefined && !isWithin(relative, only)) return isWithin(only, relative);
+    if (isSkipped?.(relative)) return false;
     const source = join(directory, relative);
     const needsCopy = await isDatabase(entry, stats).catch((error) => {
       copies.failures.push(`cannot tell whether ${source} is a database: ${errorText(error)}`);

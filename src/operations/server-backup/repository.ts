@@ -8,6 +8,7 @@
 //     store                 the store, which only servers with a member save
 //     manifest              the manifest of the kept data (see snapshot-data.ts), which 0.4.0 lacks
 //     data=WORKER           every kept path of that worker, which was pinned to this server at the time
+//     home=APP              that app's home directory on this server, without caches (see collect-homes.ts)
 //     unverified            the store was unreachable, so any of that data may be a stale copy
 //     partial=WORKER        its dump or the copy of one of its databases has failed
 //     stopped=WORKER@STAMP  no process used its data (see `stoppedTag`)
@@ -257,6 +258,11 @@ export function workersIn({ tags = [] }: Snapshot) {
   const values = (name: string) =>
     tags.flatMap((tag) => (tag.startsWith(name) ? tag.slice(name.length) : []));
   return { data: values("data="), partial: [...new Set(values("partial="))] };
+}
+
+/** Lists the apps whose home directory the snapshot has. */
+export function homesIn({ tags = [] }: Snapshot): string[] {
+  return tags.flatMap((tag) => (tag.startsWith("home=") ? tag.slice("home=".length) : []));
 }
 
 /** Escapes a path for --include or --exclude. */

@@ -1,4 +1,4 @@
-// Restores the kept data of all workers for `portal setup --restore`, while no service runs.
+// Restores the kept data and the home directories of all workers for `portal setup --restore`, while no service runs.
 
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
@@ -11,7 +11,7 @@ import { dataRecordSchema } from "../../scheduler/shared/model/kept-data.ts";
 import { prefixes } from "../../scheduler/shared/model/keys.ts";
 import { recordOf } from "../../scheduler/shared/store/record.ts";
 import { putJson, type Store, unchangedEntry } from "../../scheduler/shared/store/store.ts";
-import { workersIn } from "./repository.ts";
+import { homesIn, type Snapshot, workersIn } from "./repository.ts";
 import { dumpMarkerOf, type giveToApp } from "./server-files.ts";
 import { listKeptData, type SnapshotSource } from "./snapshot-data.ts";
 import { stageKeptData } from "./stage-kept-data.ts";
@@ -34,10 +34,11 @@ export async function placeAllData(
 ): Promise<PlacedData> {
   const { snapshot, files } = source;
   const placed: PlacedData = { paths: {}, notes: [] };
-  for (const worker of workersIn(snapshot).data) {
+  for (const worker of workersToPlace(snapshot)) {
     const site = { disk, dataFolder: files.agentFolder, worker, id: snapshot.short_id };
     try {
-      const names = await listKeptData(source, worker);
+      const hasData = workersIn(snapshot).data.includes(worker);
+      const names = hasData ? await listKeptData(source, worker) : [];
       const { staging, damaged, unchecked } = await stageKeptData(
         source,
         worker,
@@ -47,8 +48,10 @@ export async function placeAllData(
       const damage = `a database is damaged: ${damaged.slice(0, 5).join(", ")}`;
       if (damaged.length > 0 && !allowDamaged) throw new OperationError(damage);
       const { rescued, contract } = await placeOverKeptData(site, staging, Date.now());
-      await dependencies.host.write(dumpMarkerOf(files, worker), "");
-      placed.paths[worker] = contract.paths ?? [];
+      if (contract) {
+        await dependencies.host.write(dumpMarkerOf(files, worker), "");
+        placed.paths[worker] = contract.paths ?? [];
+      }
       if (damaged.length > 0) placed.notes.push(`In the data of ${worker}, ${damage}`);
       placed.notes.push(...unchecked);
       for (const folder of rescued)
@@ -67,6 +70,11 @@ export async function placeAllData(
     }
   }
   return placed;
+}
+
+/** Lists the workers whose kept data or home directory the snapshot has. */
+export function workersToPlace(snapshot: Snapshot): string[] {
+  return [...new Set([...workersIn(snapshot).data, ...homesIn(snapshot)])];
 }
 
 /**

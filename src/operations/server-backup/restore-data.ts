@@ -5,6 +5,9 @@
 // A restore replaces the paths that the backup has. Any other path stays as it is, because the
 // backup says nothing about it. If such a path is missing, the store stops promising it.
 //
+// The app's home directory returns from the same backup. An app without kept data gets only its home,
+// on this server, and is not pinned.
+//
 // The lost server may return, and may even have kept running the worker. It then finds its orders
 // gone and stops the processes. The pin's `replaces` makes its agent set the stale data aside.
 
@@ -15,6 +18,7 @@ import { systemTreeDisk as disk } from "../../io/disk/tree-disk.ts";
 import type { Host } from "../../io/process/system-host.ts";
 import { ownRecord, replaceData } from "../../scheduler/commands/data/replace-data.ts";
 import {
+  agentOf,
   type ClusterState,
   readClusterState,
 } from "../../scheduler/planner/state/cluster-state.ts";
@@ -29,6 +33,7 @@ import { describeStreamedDumps, refuseDumpOnlyWorker } from "./dumps-advice.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
 import {
   chooseSnapshot,
+  homesIn,
   isSnapshotId,
   type Repository,
   type Snapshot,
@@ -117,7 +122,13 @@ export async function restoreData(
   await author.events.write([{ kind: "change", worker, agent, message }]);
   try {
     if (started.length > 0) await dependencies.awaitStart(started);
-    steps.unshift(...describeNextSteps(await readClusterState(author.store), worker, started));
+    const cluster = await readClusterState(author.store);
+    steps.unshift(...describeNextSteps(cluster, worker, started));
+    const hosts = [...(cluster.workers.get(worker)?.slots.values() ?? [])].map(agentOf);
+    if (names.length === 0 && hosts.length > 0 && !hosts.includes(agent))
+      steps.push(
+        `${worker} runs on ${hosts[0]}, with the home directory that it has there. To use the backup, run \`sudo portal data restore ${worker} --to ${snapshot.short_id}\` on that server`,
+      );
   } catch (error) {
     const where = rescued.length > 0 ? ` Its previous data is in ${rescued.join(" and ")}.` : "";
     throw new OperationError(
@@ -136,6 +147,11 @@ async function planRestore(
   const { files, worker, to } = options;
   const all = await repository.list();
   const cluster = await readClusterState(author.store);
+  const ofHome = planHomeRestore(options, cluster, all);
+  if (ofHome) {
+    await confirm(ofHome.snapshot, ofHome.warnings);
+    return { snapshot: ofHome.snapshot, names: [] };
+  }
   refuseDumpOnlyWorker(cluster, all, options);
   const holder = `id=${cluster.data.get(worker)?.identity}`;
   const servers = await readServers(author.store);
@@ -160,6 +176,8 @@ async function planRestore(
     ...staying.map((path) => `the backup does not have ${path}, which stays as it is`),
     ...lost.map((path) => `neither the backup nor this server has ${path}, which starts anew`),
   ];
+  if (!homesIn(snapshot).includes(worker) && all.some((it) => homesIn(it).includes(worker)))
+    warnings.push("the backup does not have the home directory, which stays as it is");
   if (kept.missing.length > 0)
     warnings.push(
       `${kept.missing.join(", ")} of ${worker} is missing here. If it is on a volume that is not mounted, mount that instead`,
@@ -168,6 +186,35 @@ async function planRestore(
     warnings.push(`if ${other.agent} is only cut off, it still runs ${worker}. Turn it off`);
   await confirm(snapshot, warnings);
   return { snapshot, names };
+}
+
+/**
+ * Chooses the backup for an app without kept data, or returns undefined if the restore concerns kept
+ * data. Each server has its own home for an app, so the backups of this one come first.
+ */
+function planHomeRestore(
+  { worker, agent, to, cluster: clusterId }: DataRestoreOptions,
+  cluster: ClusterState,
+  all: readonly Snapshot[],
+) {
+  const spec = cluster.workers.get(worker)?.written?.value.spec;
+  const hasData = (it: Snapshot) => workersIn(it).data.includes(worker);
+  const homes = all.filter((it) => homesIn(it).includes(worker));
+  const needsData = cluster.data.has(worker) || (spec ? spec.keep?.length : all.some(hasData));
+  if (homes.length === 0 || needsData) return undefined;
+  const isAnyServer = isSnapshotId(to ?? "") || !homes.some((it) => it.hostname === agent);
+  const usable = all.filter(
+    (it) => hasData(it) || (homes.includes(it) && (isAnyServer || it.hostname === agent)),
+  );
+  const snapshot = chooseSnapshot(usable, `the home directory of ${worker}`, to, clusterId);
+  if (hasData(snapshot)) return undefined;
+  const lastOfEach = new Map(homes.map((it) => [it.hostname, it]));
+  lastOfEach.delete(snapshot.hostname);
+  const warnings = [...lastOfEach.values()].map(
+    (it) =>
+      `${worker} also had a home directory on ${it.hostname}. --to ${it.short_id} restores that one, from ${timeOf(it)}`,
+  );
+  return { snapshot, warnings };
 }
 
 /** Adds the state in which the failure has left the worker. */

@@ -28,7 +28,7 @@ import { describeStreamedDumps } from "./dumps-advice.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
 import { forgetPredecessor } from "./forget-predecessor.ts";
 import { chooseSnapshot, type Repository, type Snapshot, timeOf, workersIn } from "./repository.ts";
-import { placeAllData, resetDataRecords } from "./restore-all-data.ts";
+import { placeAllData, resetDataRecords, workersToPlace } from "./restore-all-data.ts";
 import {
   type RestoreRecord,
   readRestoreRecord,
@@ -142,7 +142,7 @@ export async function restoreServer(
   };
   // An interrupted run may have placed the data of another backup.
   await undoAll(await readRestoreRecord(host));
-  const record = { ...request, id: snapshot.short_id, workers: workersIn(snapshot).data };
+  const record = { ...request, id: snapshot.short_id, workers: workersToPlace(snapshot) };
   await writeRestoreRecord(host, record);
   const wasStarted = (await readRestoreState(host)) === "started";
   await writeRestoreState(host, "started");

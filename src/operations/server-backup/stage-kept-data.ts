@@ -9,19 +9,23 @@ import { withCaseTag } from "../../io/disk/letter-case.ts";
 import { systemTreeDisk as disk } from "../../io/disk/tree-disk.ts";
 import { runProgram } from "../../io/process/run-program.ts";
 import type { Host } from "../../io/process/system-host.ts";
+import { findHome, homeEntry } from "../../scheduler/shared/kept-data/app-home.ts";
 import { pathOfEntry } from "../../scheduler/shared/kept-data/kept-layout.ts";
 import {
+  type HomeStaging,
+  prepareHomeStaging,
   prepareStaging,
   type Staging,
   type StagingArea,
 } from "../../scheduler/shared/kept-data/place-restored-data.ts";
 import { checkDatabases } from "./check-databases.ts";
-import { type Snapshot, timeOf } from "./repository.ts";
+import { homeOwner } from "./collect-homes.ts";
+import { homesIn, type Snapshot, timeOf } from "./repository.ts";
 import type { giveToApp, ServerFiles } from "./server-files.ts";
 import { downloadKeptData, type SnapshotSource } from "./snapshot-data.ts";
 
 export interface StagedData {
-  readonly staging: Staging;
+  readonly staging: Staging | HomeStaging;
   /** One line for each SQLite database that is damaged. */
   readonly damaged: readonly string[];
   /** One sentence for each SQLite database that could not be checked. */
@@ -33,13 +37,61 @@ export interface StagedData {
 /** A disk with less room than this is taken for the cause of a failed download. */
 const minFreeBytes = 1024 * 1024;
 
-/** Stages the entries `names` durably. The caller must finish or undo the placement, even if this rejects. */
+/**
+ * Durably stages the entries `names`, and the app's home if the snapshot has it. One of them must
+ * exist. The caller must finish or undo the placement, even if this rejects.
+ */
 export async function stageKeptData(
   source: SnapshotSource,
   worker: string,
   names: readonly string[],
   setOwner: typeof giveToApp,
 ): Promise<StagedData> {
+  const kept = names.length > 0 ? await stageEntries(source, worker, names, setOwner) : undefined;
+  if (kept && !homesIn(source.snapshot).includes(worker)) return kept;
+  const { home, damaged, unchecked } = await stageHome(source, worker, setOwner);
+  return {
+    staging: kept ? { ...kept.staging, home } : { home },
+    damaged: [...(kept?.damaged ?? []), ...damaged],
+    unchecked: [...(kept?.unchecked ?? []), ...unchecked],
+    absent: kept?.absent ?? [],
+  };
+}
+
+async function stageHome(source: SnapshotSource, app: string, setOwner: typeof giveToApp) {
+  const { files } = source;
+  const home = await prepareHomeStaging(disk, files.agentFolder, app);
+  const { databases } = await withStaged(home, async (staged) => {
+    const downloaded = await downloadKeptData(source, homeOwner(app), staged);
+    await setOwner(files, app, staged, [dirname(staged)]);
+    return downloaded;
+  }).catch((error) => explainFullDisk(error, home.live));
+  // A user from release 0.3.0 whose home was deleted gets it back in its earlier place.
+  if ((await findHome(disk, files.agentFolder, app)) !== home.live)
+    throw new OperationError(`the home directory of ${app} has moved`, "repeat the command");
+  const found = await checkDatabases(home.staged, databases);
+  await syncArea(home);
+  const shown = (path: string) => `~${path.slice(homeEntry.length)}`;
+  return {
+    home,
+    damaged: found.damaged.map(({ path, cause }) => `${shown(path)} (${cause})`),
+    unchecked: found.unchecked.map(
+      ({ path, cause }) => `The database ${shown(path)} of ${app} was not checked: ${cause}`,
+    ),
+  };
+}
+
+async function syncArea({ live }: StagingArea): Promise<void> {
+  const { exitCode, errors } = await runProgram(["sync", "--file-system", live]);
+  if (exitCode !== 0) throw new OperationError(`cannot write to ${live}: ${errors}`);
+}
+
+async function stageEntries(
+  source: SnapshotSource,
+  worker: string,
+  names: readonly string[],
+  setOwner: typeof giveToApp,
+) {
   const { files } = source;
   const staging = await prepareStaging(disk, files.agentFolder, worker);
   await disk.allowTraversal(files.kept);
@@ -60,8 +112,7 @@ export async function stageKeptData(
     damaged.push(...found.damaged.map(({ path, cause }) => `${keptPathOf(path)} (${cause})`));
     for (const { path, cause } of found.unchecked)
       unchecked.push(`The database ${keptPathOf(path)} of ${worker} was not checked: ${cause}`);
-    const { exitCode, errors } = await runProgram(["sync", "--file-system", area.live]);
-    if (exitCode !== 0) throw new OperationError(`cannot write to ${area.live}: ${errors}`);
+    await syncArea(area);
   }
   return { staging, damaged, unchecked, absent };
 }

@@ -3,6 +3,9 @@
 // The workers that use the data run until the new data is staged. They are then stopped for a few
 // renames and one write to the store. Every outcome ends in `settleRestore`, which the agent calls
 // instead if this process dies.
+//
+// A restore of only the home directory writes no record, because that would pin the worker. It takes
+// effect when its journal is removed.
 
 import { errorText } from "../../../base/error-text.ts";
 import { InterruptedError, OperationError } from "../../../base/operation-error.ts";
@@ -15,6 +18,9 @@ import {
 } from "../../shared/kept-data/kept-inventory.ts";
 import { entryName, pathOfEntry } from "../../shared/kept-data/kept-layout.ts";
 import {
+  finishPlacement,
+  type HomeStaging,
+  hasPlacement,
   listStaged,
   placeRestoredData,
   requireMounted,
@@ -45,7 +51,7 @@ export interface ReplaceDataDependencies {
   /** Cancels the restore until the placing begins. */
   readonly signal?: AbortSignal | undefined;
   /** Fills and syncs the areas of `prepareStaging`. */
-  stage(): Promise<Staging>;
+  stage(): Promise<Staging | HomeStaging>;
   /** Throws if the cluster's state forbids the restore. */
   check(cluster: ClusterState): void;
   /** Resolves when the workers have stopped. */
@@ -77,6 +83,7 @@ export async function replaceData(
   const { author, signal, stage, check, stop } = dependencies;
   let step: "staging" | "stopping" | "committing" = "staging";
   let rescued: string[] = [];
+  let isHomeRestored = false;
   let failure: OperationError | undefined;
   try {
     await noteRestore(options, []);
@@ -100,9 +107,15 @@ export async function replaceData(
       ownRecord(cluster, options),
     );
     rescued = placed.rescued;
-    await dependencies.beforeCommit?.();
-    step = "committing";
-    await commit(options, dependencies, placed.contract, unused);
+    if (placed.contract) {
+      await dependencies.beforeCommit?.();
+      step = "committing";
+      await commit(options, dependencies, placed.contract, unused);
+    } else if ((await author.store.commit(unused, [])).committed) {
+      await finishPlacement(disk, dataFolder, worker).finally(async () => {
+        isHomeRestored = !(await hasPlacement(disk, dataFolder, worker));
+      });
+    }
   } catch (error) {
     failure = explain(error, worker, signal);
   }
@@ -111,7 +124,7 @@ export async function replaceData(
     if (step !== "committing") await undoPlacement(disk, dataFolder, worker);
     const { isRestored, started } = await settleRestore(options, author);
     // A write whose reply was lost has taken effect all the same.
-    if (isRestored) return { rescued, started };
+    if (isRestored || isHomeRestored) return { rescued, started };
     return { failure: failure ?? changedMeanwhile(worker), rescued: [], started };
   } catch (error) {
     if (failure && step === "staging") return { failure, rescued: [], started: [] };
@@ -126,15 +139,24 @@ export async function replaceData(
 
 /**
  * Places staged data, which also wins over the files with which the worker has replaced its links.
- * Returns the fields that describe the result in the store. `finishPlacement` or `undoPlacement`
+ * Returns the fields that describe any kept data in the store. `finishPlacement` or `undoPlacement`
  * must follow. Pass `record` only if it pins the worker to this machine.
  */
 export async function placeOverKeptData(
   { disk, dataFolder, worker, id }: RestoreSite & { readonly id: string },
-  staging: Staging,
+  staging: Staging | HomeStaging,
   now: number,
   record?: DataRecord,
 ) {
+  const startRescue = async (near: string) => {
+    const folder = await createRescueFolder(disk, { dataFolder, group: worker, near, now });
+    return (await disk.realPath(folder)) ?? folder;
+  };
+  if (!staging.areas) {
+    const placement = { dataFolder, worker, id, staging, replacements: [] };
+    const { rescued } = await placeRestoredData(disk, placement, startRescue);
+    return { rescued, contract: undefined };
+  }
   const before = await inspectKeptData(disk, dataFolder, worker, record);
   const restored = (await listStaged(disk, staging)).map(pathOfEntry);
   const replacements = [];
@@ -143,10 +165,7 @@ export async function placeOverKeptData(
     for (const found of await findReplacements(disk, dataFolder, before.ledger, path))
       replacements.push({ ...found, name: entryName(path, found.isFile) });
   const placement = { dataFolder, worker, id, staging, replacements };
-  const { rescued } = await placeRestoredData(disk, placement, async (near) => {
-    const folder = await createRescueFolder(disk, { dataFolder, group: worker, near, now });
-    return (await disk.realPath(folder)) ?? folder;
-  });
+  const { rescued } = await placeRestoredData(disk, placement, startRescue);
   const formerPaths = [...restored, ...before.paths.map(({ path }) => path)];
   const unpinned = { agent: "", identity: "", formerPaths };
   const after = await inspectKeptData(disk, dataFolder, worker, unpinned);

@@ -2,6 +2,7 @@
 //
 //     kept/WORKER/.portal,restore/new/NAME       the restored entry NAME, before it is placed
 //     kept/WORKER/NAME/.portal,restore/new/NAME  the same, if that entry is a mount point or a link
+//     HOME/.portal,restore/new/home              the restored contents of the app's home directory
 //     restores/WORKER.clearing                   the journal, while the old data moves out
 //     restores/WORKER.filling                    the same file, while the restored data moves in
 //
@@ -27,6 +28,8 @@ import { makeDurableFolder, syncFolderIfPossible } from "../../../io/disk/durabl
 import { withCaseTag } from "../../../io/disk/letter-case.ts";
 import { readTextFile, writeTextFile } from "../../../io/disk/text-file.ts";
 import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
+import { appOf } from "../model/names.ts";
+import { findHome, homeEntry, newHomePath } from "./app-home.ts";
 import { keptFolder, listContents, reservedPrefix } from "./kept-layout.ts";
 import { journalSuffixes } from "./written-files.ts";
 
@@ -35,6 +38,14 @@ export interface Staging {
   readonly folder: string;
   /** The first area is for the plain entries. Each mount point or link has one of its own. */
   readonly areas: readonly [StagingArea, ...StagingArea[]];
+  /** The area of the app's home directory, if that is restored too. */
+  readonly home?: StagingArea | undefined;
+}
+
+/** The staging of an app that has only a home directory to restore. */
+export interface HomeStaging {
+  readonly areas?: undefined;
+  readonly home: StagingArea;
 }
 
 export interface StagingArea {
@@ -51,7 +62,7 @@ export interface Placement {
   readonly worker: string;
   /** Identifies this restore to `readPlacementId`. */
   readonly id: string;
-  readonly staging: Staging;
+  readonly staging: Staging | HomeStaging;
   /** The real paths at which the app has replaced a link in a release, with the entry's `name`. */
   readonly replacements: readonly Readonly<Record<"name" | "path" | "release", string>>[];
 }
@@ -87,12 +98,30 @@ export async function prepareStaging(
   const area = (live: string) => ({ live, staged: join(live, stagingName, "new") });
   const volumes = await findVolumes(disk, folder);
   const areas = [area(folder), ...volumes.map((it) => ({ ...area(it.live), ...it }))] as const;
-  for (const { live, staged } of areas) {
-    await disk.withEntry(live, stagingName, (entry) => disk.makeFolder(entry));
-    await disk.withEntry(live, `${stagingName}/new`, (entry) => disk.makeFolder(entry));
-    for (const made of [staged, dirname(staged), live]) await syncFolderIfPossible(disk, made);
-  }
+  for (const it of areas) await createArea(disk, it);
   return { folder, areas };
+}
+
+/** Creates an empty staging directory in the app's home. Any `prepareStaging` must precede it. */
+export async function prepareHomeStaging(
+  disk: TreeDisk,
+  dataFolder: string,
+  app: string,
+): Promise<StagingArea> {
+  if (!(await findHome(disk, dataFolder, app)))
+    await makeDurableFolder(disk, newHomePath(dataFolder, app), dataFolder);
+  const live = await findHome(disk, dataFolder, app);
+  if (live === undefined) throw new Error(`${newHomePath(dataFolder, app)} is not a directory`);
+  const area = { live, staged: join(live, stagingName, "new"), entry: homeEntry };
+  await disk.removeTree(join(live, stagingName));
+  await createArea(disk, area);
+  return area;
+}
+
+async function createArea(disk: TreeDisk, { live, staged }: StagingArea): Promise<void> {
+  await disk.withEntry(live, stagingName, (entry) => disk.makeFolder(entry));
+  await disk.withEntry(live, `${stagingName}/new`, (entry) => disk.makeFolder(entry));
+  for (const made of [staged, dirname(staged), live]) await syncFolderIfPossible(disk, made);
 }
 
 /**
@@ -119,22 +148,25 @@ export async function placeRestoredData(
     exchange.aside = join(rescue, below);
     await makeDurableFolder(disk, exchange.aside, rescue);
   };
-  const [{ live, staged }, ...volumes] = staging.areas;
-  const names = await listStaged(disk, staging);
+  const { areas = [], home } = staging;
+  const [main, ...volumes] = areas;
+  const names = staging.areas ? await listStaged(disk, staging) : [];
   for (const { live, staged, entry = "" } of volumes) {
     if (names.includes(entry)) await add({ live, staged: join(staged, entry) }, entry);
   }
   // A path may be kept as a file today and as a directory in the backup, or the other way round.
   const replaced = names.flatMap((name) => [name, otherKindOf(name)]);
-  const plain = replaced.filter((name) => !names.includes(name) || !isVolume(staging, name));
-  await add({ live, staged, names: plain }, "");
+  const plain = replaced.filter((name) => !names.includes(name) || !isVolume(areas, name));
+  if (main) await add({ live: main.live, staged: main.staged, names: plain }, "");
+  // No kept path has a comma, so the rescued home cannot collide with one.
+  if (home) await add({ live: home.live, staged: join(home.staged, homeEntry) }, "home,");
   for (const [at, { name, path, release }] of replacements.entries()) {
     if (!replaced.includes(name)) continue;
     const files = ["", ...journalSuffixes].map((suffix) => basename(path) + suffix);
     await add({ live: dirname(path), names: files }, `in-release,${at + 1}`, release);
   }
 
-  await requireMounted(disk, staging.areas);
+  await requireMounted(disk, areas);
   const { clearing, filling } = journalPaths(dataFolder, worker);
   await makeDurableFolder(disk, dirname(clearing), dataFolder);
   const rescued = [...rescues.values()];
@@ -244,6 +276,8 @@ async function removeJournal(disk: TreeDisk, path: string): Promise<void> {
 }
 
 async function removeStaging(disk: TreeDisk, dataFolder: string, worker: string): Promise<void> {
+  const home = appOf(worker) === worker ? await findHome(disk, dataFolder, worker) : undefined;
+  if (home) await disk.removeTree(join(home, stagingName));
   const folder = await disk.realPath(keptFolder(dataFolder, worker));
   if (folder === undefined) return;
   for (const { live } of [{ live: folder }, ...(await findVolumes(disk, folder))])
@@ -279,7 +313,7 @@ async function requireReal(disk: TreeDisk, path: string): Promise<void> {
   throw new Error(`${path} has been moved or removed, or its volume is not mounted`);
 }
 
-function isVolume({ areas }: Staging, name: string): boolean {
+function isVolume(areas: readonly StagingArea[], name: string): boolean {
   return areas.some(({ entry }) => entry === name);
 }
 
