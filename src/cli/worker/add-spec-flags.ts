@@ -145,7 +145,7 @@ function addUpdateFlags(command: Command): void {
     .addOption(
       new Option(
         "--update <order>",
-        "order in which an update replaces instances (default: start-first with --port, --domain or --site, unless a new worker has --keep and one instance; otherwise stop-first)",
+        "order in which an update replaces instances (default: start-first with --port, --domain or --site, unless the worker has --keep and one instance; otherwise stop-first)",
       ).choices(["stop-first", "start-first"]),
     )
     .option(

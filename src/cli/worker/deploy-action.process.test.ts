@@ -60,6 +60,8 @@ test.each([
   ["stop-first", "create NAME -- x; set NAME --port PORT"],
   ["start-first", "create NAME -- x; set NAME --domain NAME.test"],
   ["start-first", "create NAME -- x; deploy NAME ~/order --no-wait --port PORT"],
+  ["stop-first", "deploy NAME ~/order --no-wait --port PORT --keep data -- x"],
+  ["start-first", "deploy NAME ~/order --no-wait --port PORT --keep data --count 2 -- x"],
   ["stop-first", "create NAME --port PORT --update stop-first -- x; deploy NAME ~/order --no-wait"],
   ["stop-first", "deploy NAME ~/order --no-wait --port PORT --update stop-first -- x"],
 ])("the update order is %s after %s", async (order, lines) => {

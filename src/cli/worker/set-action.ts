@@ -123,10 +123,10 @@ export async function parseSpecChange(
       !flags.threads &&
       edits.length + unset.length + secretFile.length === 0,
     secretValues,
-    apply(spec, secrets, running) {
+    apply(spec, secrets, running = spec) {
       const apartFrom = [...new Set([...spec.placement.apartFrom, name])];
       const all: Edit[] = [
-        ...unset.map((key) => removal(key, [spec, running ?? spec])),
+        ...unset.map((key) => removal(key, [spec, running])),
         ...(hasRun ? [[["run"], nextRun(spec, command, flags)] as const] : []),
         ...editsOf({ threadCount: flags.threads, placement: apart && { apartFrom } }),
         ...editsOf({ secrets }),
@@ -139,12 +139,11 @@ export async function parseSpecChange(
         applyEdits({ ...spec, ...site }, all),
         "The worker",
       );
-      // Two processes must not write the data of a new worker with one instance, even in an update.
-      const isSoleWriter =
-        origin === "deploy" && !running && request.keep?.length && request.count === 1;
+      // An address must not make a single instance share its kept data with its successor.
+      const isSoleWriter = request.keep?.length && request.count === 1;
       if (!fields.includes("update") && !fields.includes("update.order"))
         request.update.order = isSoleWriter
-          ? "stop-first"
+          ? spec.update.order
           : defaultUpdateOrder(request, origin, spec);
       // The count is missing only after `--unset count`, which restores the default.
       const next = withCount(specOfRequest(request, name));

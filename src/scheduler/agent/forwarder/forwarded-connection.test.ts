@@ -73,6 +73,17 @@ describe.each(allWays)("through a %s", (way) => {
     expect(door.clock.now()).toBeGreaterThanOrEqual(10_000);
   });
 
+  test("a request waits longer for an instance that is being replaced, within its limit", async () => {
+    const door = await open();
+    door.set("a", 1, { state: "unready", waitMs: 30_000 });
+    expect(await door.passUntil(outcomeOf(door, "GET"))).not.toBe("200");
+    expect(door.clock.now()).toBeGreaterThanOrEqual(30_000);
+    const reply = door.askAgain("POST");
+    for (let step = 0; step < 40; step++) await door.clock.pass(500);
+    await door.add("a");
+    expect(await reply).toBe("a");
+  });
+
   test("a body skips an instance that refuses, and survives an offer of h2c", async () => {
     const door = await open();
     (await door.add("a")).server.close();

@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
+import { SteppedClock } from "../../../io/testing/stepped-clock.ts";
 import { orderRecordSchema, stateRecordSchema } from "../../shared/model/records.ts";
+import type { Publication } from "./endpoint-publisher.ts";
 import { InstanceTraffic, type InstanceTrafficDependencies } from "./instance-traffic.ts";
 
 test.each([
@@ -16,4 +18,31 @@ test.each([
   const facts = stateRecordSchema.parse({ ...id, phase: "running", ready: true, suspicion });
   traffic.update(orderRecordSchema.parse({ ...id, spec }), facts);
   expect(traffic.publication).toMatchObject({ record: { state: "ready", isSuspect } });
+});
+
+test("asks clients to wait for a successor until it is ready or overdue, and serves files meanwhile", async () => {
+  const clock = new SteppedClock();
+  const dependencies = { clock, place: () => ({ host: "a" }), publish() {} };
+  const traffic = new InstanceTraffic(
+    { key: "key", fencingToken: 1, machine: "a" },
+    dependencies as unknown as InstanceTrafficDependencies,
+  );
+  const id = { worker: "web", slot: "0", generation: 1 };
+  const spec = {
+    ...{ name: "web", run: { shell: "web" }, artifact: { sha256: "1".repeat(64) } },
+    ...{ site: { static: { "/assets": "assets" } }, update: { deadlineMs: 60_000 } },
+  };
+  const order = orderRecordSchema.parse({ ...id, spec });
+  const ready = stateRecordSchema.parse({ ...id, phase: "running", ready: true });
+  const record = () => (traffic.publication as Publication).record;
+  traffic.update(order, ready);
+  const { files } = record();
+  expect(files).toBeDefined();
+  for (const end of [() => traffic.update(order, ready), () => clock.advance(60_000)]) {
+    traffic.expectSuccessor(order);
+    traffic.update(order, undefined);
+    expect(record()).toMatchObject({ state: "unready", waitMs: 60_000, files });
+    await end();
+    expect(record().waitMs).toBeUndefined();
+  }
 });

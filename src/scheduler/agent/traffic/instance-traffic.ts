@@ -125,8 +125,9 @@ export class InstanceTraffic {
 
   /** Records the instance's facts, or that there is no instance. `order` is the one that it runs. */
   update(order: OrderRecord, facts: InstanceFacts | undefined): void {
-    if (facts?.pid !== this.#facts?.pid) this.#wasReady = false;
-    if (facts?.ready && this.#drains.size === 0) this.expectSuccessor(undefined);
+    const isOther = facts?.pid !== this.#facts?.pid;
+    if (isOther) this.#wasReady = false;
+    if (facts?.ready && (isOther || this.#drains.size === 0)) this.expectSuccessor(undefined);
     if (facts?.ready) this.#wasReady = true;
     this.#order = order;
     this.#facts = facts;

@@ -162,3 +162,43 @@ test.each([
 ])("refuses the settings of the site in %j", (text, message) => {
   expect(() => parse(text)).toThrow(message);
 });
+
+test("ignores x- keys, and passes text through an alias as it is written", () => {
+  const { spec } = parse(`
+x-port: &port 8080
+x-variables: &variables { VERSION: 1.10, MODE: 0755 }
+x-defaults: &defaults { count: 2, x-note: any }
+environment: { <<: *variables, PUBLIC_PORT: *port }
+processes:
+  web: { <<: *defaults, run: serve, expose: { port: *port } }
+  x-ray: scan
+`);
+  expect(spec.environment).toEqual({ VERSION: "1.10", MODE: "0755", PUBLIC_PORT: "8080" });
+  expect(spec).toMatchObject({ count: 2, expose: { port: 8080 }, processes: { "x-ray": {} } });
+});
+
+test.each([
+  "x-a: &a { b: *a }\nenvironment: *a",
+  `x-0: &n0 [1]\n${Array.from({ length: 30 }, (_, n) => `x-${n + 1}: &n${n + 1} [*n${n}, *n${n}]`).join("\n")}\nenvironment: *n30`,
+])("refuses anchors that expand without end (%#)", (text) => {
+  expect(() => parse(`${text}\n${web}`)).toThrow("its anchors expand to too many values");
+});
+
+test("an entry of keep can state its type, which the other processes inherit", () => {
+  const { spec } = parse(
+    `keep: [a/, file: ./htpasswd, { directory: b.log }, c.db/]\n${web}  queue: work`,
+  );
+  const keepTypes = { files: ["htpasswd"], directories: ["b.log", "c.db"] };
+  for (const it of [spec, ...processSpecs(spec)])
+    expect(it).toMatchObject({ keep: ["a", "htpasswd", "b.log", "c.db"], keepTypes });
+  // Earlier releases cannot read the field.
+  expect(parse(`keep: [uploads/, a.db]\n${web}`).spec).not.toHaveProperty("keepTypes");
+});
+
+test.each([
+  ["{ folder: a }", "portal.yaml:1: keep.0: must be a path, `{ file: PATH }` or"],
+  ["{ file: ../a }", "portal.yaml:1: keep.0: must be a path inside the code"],
+  ["file: a, directory: a", "keep.1: is listed as both a file and a directory"],
+])("refuses keep: [%s]", (entries, message) => {
+  expect(() => parse(`keep: [${entries}]\n${web}`)).toThrow(message);
+});

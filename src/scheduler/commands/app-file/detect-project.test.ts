@@ -57,7 +57,9 @@ test("a default Django project has no requirements, and its database is kept", (
     discard: [".venv", "__pycache__", ".cache", "*.pid"],
     exclude: expect.arrayContaining([".venv", "/db.sqlite3"]),
     environment: { PATH: expect.stringMatching(/^\.venv\/bin:/) },
-    processes: { web: "gunicorn shop.wsgi --bind 127.0.0.1:$PORT" },
+    processes: {
+      web: { run: "gunicorn shop.wsgi --bind 127.0.0.1:$PORT", update: { order: "start-first" } },
+    },
   });
   expect(found.notes).toMatch(/ALLOWED_HOSTS = \["shop.test"\].*installs django~=5.2.0 gunicorn/s);
 });

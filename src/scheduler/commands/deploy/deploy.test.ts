@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { OperationError } from "../../../base/operation-error.ts";
 import { PlanWorld } from "../../planner/testing/plan-world.ts";
 import { prepareSecrets } from "../../shared/changes/import-secrets.ts";
@@ -220,4 +220,73 @@ test("a domain can move within an app, but not to another worker", async () => {
   await send(1, { run, processes: { api: { run, site } } }, { waits: false });
   await expect(send(1, { run, site }, { name: "other" })).rejects.toThrow('domain of "web.api"');
   await send(1, { ...app, site }, { waits: false });
+});
+
+describe("the update order of an app with kept data", () => {
+  const publish = { to: ["grpc" as const] };
+  const site = { run, publish, processes: {} };
+  const kept = { ...site, keep: ["data"] };
+  const startFirst = { ...kept, update: { order: "start-first" as const } };
+  const stopFirst = { ...kept, update: { order: "stop-first" as const } };
+  const warnings = (lines: string[]) => lines.splice(0).filter((it) => /^Warning/.test(it));
+
+  test.each<[CreateRequest, string]>([
+    [kept, "stop-first"],
+    [startFirst, "start-first"],
+    [{ ...kept, count: 2 }, "start-first"],
+    [site, "start-first"],
+  ])("a new app with %j gets %s, and keeps it without a warning", async (settings, order) => {
+    const { spec, send, lines, world } = open();
+    for (const digit of [1, 2, 2]) {
+      await send(digit, settings);
+      expect(spec().update.order).toBe(order);
+    }
+    expect([warnings(lines), world.record("web")?.generation]).toEqual([[], 2]);
+  });
+
+  test("it still stops first without `keep`, because the paths stay kept", async () => {
+    const { spec, send } = open();
+    for (const [digit, settings] of [kept, site, site].entries()) await send(digit, settings);
+    expect(spec().update.order).toBe("stop-first");
+  });
+
+  test("a deployed app keeps its order, and each deploy warns until one is written", async () => {
+    const { spec, send, lines } = open();
+    await send(1, startFirst);
+    for (const digit of [1, 2]) {
+      await send(digit, kept);
+      expect(spec().update.order).toBe("start-first");
+      expect(warnings(lines)).toEqual([expect.stringContaining("order: stop-first")]);
+    }
+    for (const settings of [startFirst, stopFirst]) await send(3, settings);
+    expect(warnings(lines)).toEqual([]);
+  });
+
+  test("a new process with an address stops first, and a repeated deploy changes nothing", async () => {
+    const { send, world } = open();
+    await send(1, startFirst);
+    const settings = { ...startFirst, processes: { api: { run, publish } } };
+    await send(1, settings);
+    expect(world.record("web.api")?.spec.update.order).toBe("stop-first");
+    expect((await send(1, settings)).isNew).toBe(false);
+  });
+
+  test("a rollback keeps stop-first, unless that is the only change", async () => {
+    const { spec, send, world } = open();
+    await send(1, startFirst);
+    await send(1, stopFirst);
+    await rollBackWorker(world.author, "web");
+    expect(spec().update.order).toBe("start-first");
+    world.run();
+    await send(2, stopFirst);
+    await rollBackWorker(world.author, "web");
+    expect(spec()).toMatchObject({ artifact: code(1), update: { order: "stop-first" } });
+  });
+});
+
+test("the types of kept paths are refused while an agent would ignore the worker", async () => {
+  const { send, world } = open();
+  world.agent("old", { features: ["partOf"] });
+  const settings = { ...app, keep: ["a"], keepTypes: { files: ["a"] } };
+  await expect(send(1, settings)).rejects.toThrow("does not support the types of kept paths");
 });

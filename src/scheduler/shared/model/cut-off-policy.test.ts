@@ -15,6 +15,8 @@ test.each<[Partial<TestSpec>, string]>([
   [{ whenCutOff: "stop" }, "stop"],
   [{ whenCutOff: "run-on" }, "run-on"],
   [{ update: { order: "stop-first" } }, "stop"],
+  [{ update: { order: "stop-first" }, keep: ["data"] }, "pinned"],
+  [{ update: { order: "stop-first" }, keep: ["data"], site: {} }, "serve-on"],
   [{ expose: undefined }, "stop"],
   [{ kind: "job" }, "stop"],
   [{ schedule: { cron: "* * * * *" } }, "stop"],
