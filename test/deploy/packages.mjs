@@ -40,6 +40,13 @@ export const packagesFor = {
     "g++": "g++",
     make: "make",
   },
+  programs: {
+    ...machine,
+    ...caddyDependencies,
+    ...pgrep,
+    ...pip,
+    "python3-venv": "/var/lib/dpkg/info/python3-venv.list",
+  },
   django: {
     ...pip,
     "postgresql-client": "/usr/bin/pg_dump",

@@ -63,12 +63,17 @@ export function topLevelKeys() {
   keys.keep = {
     ...keys.keep,
     description: `${keys.keep.description} \`{ file: PATH }\` or \`{ directory: PATH }\` states the type of a path.`,
-    items: { anyOf: [keys.keep.items, ...inputSchema(typedEntrySchema).anyOf] },
+    items: { anyOf: [keys.keep.items, ...typedEntrySchema.options.map(entryForm)] },
   };
   keys.app = either({ ...keys.app, ...string }, unquoted);
   keys.environment = { ...worker.environment, description: keys.environment.description };
   keys.processes.additionalProperties = either(string, { type: "object" });
   return keys;
+}
+
+function entryForm(validator) {
+  const { $schema: _, ...form } = inputSchema(validator);
+  return form;
 }
 
 /** Returns the schema of each key of the main process. */

@@ -54,7 +54,7 @@ export function blocks() {
   return [
     "# Worker fields",
     introduction,
-    `These fields have their own sections: ${groups.map(({ path }) => `[\`${path}\`](#${path})`).join(", ")}.`,
+    `These fields have their own sections: ${groups.map(({ path }) => `[\`${path}\`](#${path.toLowerCase()})`).join(", ")}.`,
     fieldTable(
       top.filter((field) => !groups.includes(field)),
       links,

@@ -1,0 +1,4 @@
+databases:
+  notes:
+    queries:
+      add: { sql: "INSERT INTO notes VALUES (:text)", write: true }
