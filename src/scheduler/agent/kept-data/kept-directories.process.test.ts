@@ -12,6 +12,7 @@ import { PortalError } from "../../../client/index.ts";
 import { tarOf, writeTree } from "../../../io/archive/testing/archives.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { storeArtifact } from "../../shared/artifacts/stored-artifacts.ts";
+import { newPathEventKind } from "../../shared/model/kept-data.ts";
 import { keys } from "../../shared/model/keys.ts";
 import { putJson, type Store } from "../../shared/store/store.ts";
 import { MemoryStore } from "../../shared/store/testing/memory-store.ts";
@@ -39,7 +40,12 @@ beforeEach(() => {
     { dataFolder: root, agent: "one", identity: "1" },
     {
       ...common,
-      events: { write: async (all) => void warnings.push(...all.map((it) => it.message)) },
+      events: {
+        write: async (all) =>
+          void warnings.push(
+            ...all.filter((it) => it.kind !== newPathEventKind).map((it) => it.message),
+          ),
+      },
     },
   );
   releases = new Releases(root, { ...common, kept });

@@ -10,6 +10,7 @@ import { tarOf, writeTree } from "../../../io/archive/testing/archives.ts";
 import { platform } from "../../../io/platform/platform.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { storeArtifact } from "../../shared/artifacts/stored-artifacts.ts";
+import { newPathEventKind } from "../../shared/model/kept-data.ts";
 import { keys } from "../../shared/model/keys.ts";
 import {
   featuresOf,
@@ -34,8 +35,8 @@ let generation: number;
 function startAgent(): void {
   releases?.close();
   const common = { ...realReleaseSystem, store, clock: systemClock, log: silentLogger };
-  const write = async (all: readonly { message: string }[]) =>
-    void warnings.push(...all.map((it) => it.message));
+  const write = async (all: readonly { kind: string; message: string }[]) =>
+    void warnings.push(...all.filter((it) => it.kind !== newPathEventKind).map((it) => it.message));
   const options = { dataFolder: root, agent: "one", identity: "1" };
   const kept = new KeptDirectories(options, { ...common, events: { write } });
   releases = new Releases(root, { ...common, kept });

@@ -9,7 +9,7 @@ import { type Inode, MemoryFileSystem } from "../../../io/testing/memory-file-sy
 import { memoryTreeDisk } from "../../../io/testing/memory-tree-disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { KeptDirectories } from "../../agent/kept-data/kept-directories.ts";
-import { type DataRecord, dataRecordSchema } from "../model/kept-data.ts";
+import { type DataRecord, dataRecordSchema, newPathEventKind } from "../model/kept-data.ts";
 import { keys } from "../model/keys.ts";
 import { recordOf } from "../store/record.ts";
 import { putJson, type Store } from "../store/store.ts";
@@ -37,8 +37,8 @@ async function reset(): Promise<void> {
   disk = memoryTreeDisk(files, { wait: () => void beforeSystemCall(), beforeChange() {} });
   store = new MemoryStore(systemClock).client();
   events = [];
-  const write = async (all: readonly { message: string }[]) =>
-    void events.push(...all.map((it) => it.message));
+  const write = async (all: readonly { kind: string; message: string }[]) =>
+    void events.push(...all.filter((it) => it.kind !== newPathEventKind).map((it) => it.message));
   kept = new KeptDirectories(
     { dataFolder: "/agent", agent: "a", identity: "1" },
     { disk, store, clock: systemClock, log: silentLogger, events: { write }, admitOnly: vi.fn() },
