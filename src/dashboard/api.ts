@@ -211,7 +211,7 @@ export type RestoreRequest = { readonly revision: number } & (
 );
 
 export interface RestoreReply extends ChangeReply {
-  /** Number of keys that were not restored because they had a lease or have been recreated. */
+  /** Number of keys that were not restored because their lease has ended or they have changed since. */
   readonly skipped: number;
 }
 

@@ -114,6 +114,19 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await expect.poll(() => value(`${root}gone/b`)).toBe("b");
   });
 
+  test("offers no undo for a deletion that found no keys", async () => {
+    await dashboard.client.put(`${root}raced/a`, "a");
+    const page = await open(`keys?prefix=${root}raced/`);
+    await page.route("**/api/key", async (route) => {
+      await dashboard.client.delete(`${root}raced/a`);
+      await route.continue();
+    });
+    await page.getByRole("button", { name: "Delete all" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Delete 1 key" }).click();
+    await page.locator(".toast", { hasText: "Deleted 0 keys" }).waitFor();
+    expect(await page.getByRole("button", { name: "Undo" }).count()).toBe(0);
+  });
+
   test("centres the dialog that confirms the deletion of a key", async () => {
     const key = `${root}centred`;
     await dashboard.client.put(key, "x");

@@ -91,7 +91,9 @@ export const layers = {
   "operations/key-files": ["client", "scheduler", "io"],
   "operations/load": ["operations/key-files", "client", "io"],
   "operations/key-listing": ["operations/key-files", "client"],
+  "operations/revert": ["operations/key-files", "operations/backup", "client", "io"],
   dashboard: [
+    "operations/revert",
     "operations/key-files",
     "operations/key-listing",
     "operations/load",
@@ -305,7 +307,7 @@ export const packageOwners = {
   "@fastify/swagger": ["scheduler/transfer"],
   preact: ["dashboard"],
   uplot: ["dashboard"],
-  diff: ["dashboard"],
+  diff: ["dashboard", "cli"],
   "@codemirror/commands": ["dashboard"],
   "@codemirror/lang-json": ["dashboard"],
   "@codemirror/lang-yaml": ["dashboard"],

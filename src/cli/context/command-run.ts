@@ -323,9 +323,9 @@ function helpFooter(cli: Cli, examples: readonly string[]): string {
 
 /**
  * Asks for confirmation on a terminal, and throws an OperationError unless the user agrees. Scripts
- * are not prompted. The command must have a --yes flag.
+ * are not prompted. The command must have `skipFlag`.
  */
-export async function confirm(cli: Cli): Promise<void> {
+export async function confirm(cli: Cli, skipFlag = "--yes"): Promise<void> {
   const { stdin, stderr } = cli.io;
   if (!stdin.isTTY || !stderr.isTTY) return;
   stderr.write("Continue? [y/N] ");
@@ -333,7 +333,7 @@ export async function confirm(cli: Cli): Promise<void> {
     if (/^y(es)?$/i.test(answer.trim())) return;
     break;
   }
-  throw new OperationError("nothing was changed", "pass --yes to skip the confirmation");
+  throw new OperationError("nothing was changed", `pass ${skipFlag} to skip the confirmation`);
 }
 
 /** Returns the endpoints in --endpoints, or those of every member with --cluster. */

@@ -1,31 +1,29 @@
 // Writes and deletes keys, using compare-and-swap for single keys, and restores deleted keys from
 // history.
 
-import { type BatchLimits, batchesOf } from "../../base/collections/batches.ts";
 import {
   type Client,
   compare,
   hasReason,
+  isCompacted,
   type KeyValue,
   op,
   type PortalError,
 } from "../../client/index.ts";
+import { platform } from "../../io/platform/platform.ts";
+import { displayText } from "../../operations/key-files/byte-string.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
+import { applyRevert } from "../../operations/revert/apply-revert.ts";
+import { currentHeader, type KeyScope } from "../../operations/revert/key-scope.ts";
+import { storeState } from "../../operations/revert/past-state.ts";
+import { planRevert } from "../../operations/revert/plan-revert.ts";
+import { deletedKeys } from "../../operations/revert/replay-changes.ts";
 import type { ChangeReply, PutKeyRequest, RestoreReply } from "../api.ts";
 import { maxUploadBytes } from "../limits.ts";
 import { RequestError } from "./request-error.ts";
 
-/** Maximum number of keys in one restore. Larger deletions should be restored from a backup. */
+/** Maximum number of keys in one restore. `portal revert` has no such limit. */
 const maxRestoredKeys = 10_000;
-/**
- * Limits of one restore transaction. By default, etcd allows 128 operations per transaction and 1.5
- * MiB per request.
- */
-const restoreLimits: BatchLimits<KeyValue> = {
-  maxItems: 50,
-  maxBytes: 512 * 1024,
-  sizeOf: (kv) => kv.value.length,
-};
 const defaultMaxRequestBytes = 1.5 * 1024 * 1024;
 
 export async function putKey(
@@ -107,43 +105,43 @@ export async function deletePrefix(client: Client, prefix: Uint8Array): Promise<
 }
 
 /**
- * Restores `keys` to their values just before the deletion at `revision`. Skips keys that had a
- * lease or that exist again.
+ * Restores the keys that were deleted at `revision`, by the rules of `portal revert`. It skips keys
+ * that have changed since, or whose lease has ended.
  */
 export async function restore(
   client: Client,
-  keys: Uint8Array | { readonly prefix: Uint8Array },
+  scope: KeyScope,
   revision: number,
 ): Promise<RestoreReply> {
-  const before = { revision: revision - 1 };
-  const { count } = await client.kv.count(keys, before);
-  if (count > maxRestoredKeys) {
-    throw new RequestError(400, {
-      code: "too-many",
-      message: `Cannot restore ${count} keys: the dashboard restores at most ${maxRestoredKeys} at a time.`,
-      hint: "Restore them in parts by using longer prefixes, or restore a backup.",
+  const past = storeState(client, scope, revision - 1);
+  const flag = scope.isPrefix ? "--prefix" : "--only-key";
+  const command = `portal revert ${revision} ${flag} ${platform.shellWord(displayText(scope.key))}`;
+  try {
+    const count = await past.count();
+    if (count > maxRestoredKeys) {
+      throw new RequestError(400, {
+        code: "too-many",
+        message: `Cannot restore ${count} keys: the dashboard restores at most ${maxRestoredKeys} at a time.`,
+        hint: `Run: ${command}`,
+      });
+    }
+    const current = (await currentHeader(client, scope)).revision;
+    const steps = planRevert(
+      { scope, goal: { kind: "undelete" }, revision: current },
+      { client, past },
+    );
+    const deletedSince = await deletedKeys(client, scope, { first: revision + 1, last: current });
+    const { written, revisions, failure } = await applyRevert(client, steps, { deletedSince });
+    if (failure) throw failure;
+    return { revision: revisions.last, count: written, skipped: count - written };
+  } catch (error) {
+    if (!isCompacted(error)) throw error;
+    throw new RequestError(410, {
+      code: "compacted",
+      message: "The deleted keys have been compacted, so only a backup still has them.",
+      hint: `Run: ${command} --from BACKUPS`,
     });
   }
-  const reply = { revision: 0, count: 0 };
-  const selected =
-    keys instanceof Uint8Array
-      ? [await client.getAll(keys, before)]
-      : client.kv.pages(keys, before);
-  async function* withoutLease() {
-    for await (const { kvs } of selected) yield* kvs.filter((kv) => kv.lease === 0n);
-  }
-  for await (const batch of batchesOf(withoutLease(), restoreLimits)) {
-    const steps = batch.map((kv) =>
-      client.txn().when(compare.missing(kv.key)).do(op.put(kv.key, kv.value)),
-    );
-    const result = await client
-      .txn()
-      .do(...steps)
-      .commit();
-    reply.revision = result.revision;
-    reply.count += result.results.filter((step) => step.succeeded).length;
-  }
-  return { ...reply, skipped: count - reply.count };
 }
 
 function conflictError(key: Uint8Array, expected: number, now: KeyValue | undefined): RequestError {

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { ChangeReply, HistoryView, KeyView, LevelView } from "../api.ts";
-import { startTestDashboard, type TestDashboard } from "../testing/dashboard.ts";
+import { isStoreShared, startTestDashboard, type TestDashboard } from "../testing/dashboard.ts";
 
 let dashboard: TestDashboard;
 let client: TestDashboard["client"];
@@ -129,6 +129,31 @@ test("shows a key's history and restores deleted keys", async () => {
   expect((await client.get(`${root}past/other`))?.text).toBe("newer");
   const life = await get<HistoryView>("/api/history", { key });
   expect(life).toMatchObject({ entries: [{ type: "put", version: 1 }], compacted: false });
+});
+
+test("restores a leased key with its lease, and no key that was deleted again", async () => {
+  const prefix = `${root}undo/`;
+  const lease = await client.leases.grant({ ttlMs: 600_000 });
+  await client.put(`${prefix}leased`, "x", { lease: lease.id });
+  await client.put(`${prefix}twice`, "x");
+  const { revision } = await client.delete({ prefix });
+  await client.put(`${prefix}twice`, "y");
+  await client.delete(`${prefix}twice`);
+  const { body } = await dashboard.request("POST", "/api/restore", { prefix, revision });
+  expect(body).toMatchObject({ count: 1, skipped: 1 });
+  expect((await client.get(`${prefix}leased`))?.lease).toBe(lease.id);
+  await lease.revoke();
+});
+
+test.skipIf(isStoreShared)("names the command that restores compacted keys", async () => {
+  await using own = await startTestDashboard();
+  await own.client.put("gone/a", "x");
+  const { revision } = await own.client.delete({ prefix: "gone/" });
+  await own.client.kv.compact(revision);
+  expect(await own.request("POST", "/api/restore", { prefix: "gone/", revision })).toMatchObject({
+    status: 410,
+    body: { hint: `Run: portal revert ${revision} --prefix gone/ --from BACKUPS` },
+  });
 });
 
 test("pages through the history of a deleted key", async () => {

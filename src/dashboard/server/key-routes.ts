@@ -2,7 +2,7 @@
 
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { z } from "zod";
-import { asBuffer } from "../../base/bytes.ts";
+import { asBuffer, latin1 } from "../../base/bytes.ts";
 import type { Client } from "../../client/index.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import {
@@ -115,8 +115,9 @@ export async function keyRoutes(server: FastifyInstance, context: RouteContext):
 
   server.post("/api/restore", async (request): Promise<RestoreReply> => {
     const body = parseInput(restoreBody, request.body);
-    const keys = "key" in body ? keyOf(body.key) : { prefix: keyOf(body.prefix) };
-    return restore(await context.clientOf(request), keys, body.revision);
+    const isPrefix = "prefix" in body;
+    const scope = { key: latin1(keyOf(isPrefix ? body.prefix : body.key)), isPrefix };
+    return restore(await context.clientOf(request), scope, body.revision);
   });
 
   server.get("/api/history", async (request): Promise<HistoryView> => {

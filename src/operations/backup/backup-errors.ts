@@ -40,6 +40,11 @@ export class UnreadableBackupError extends BackupError {
   override readonly name = "UnreadableBackupError";
 }
 
+/** The backups do not cover the requested revision. The hint lists those that they cover. */
+export class MissingRevisionError extends OperationError {
+  override readonly name = "MissingRevisionError";
+}
+
 /** Returns true for a damaged or missing backup, and false for an outage or an archived backup. */
 export function isDamage(error: unknown): boolean {
   return error instanceof BackupError && !(error instanceof UnreadableBackupError);

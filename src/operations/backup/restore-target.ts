@@ -3,7 +3,7 @@
 
 import { basename } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import { BackupError } from "./backup-errors.ts";
+import { BackupError, MissingRevisionError } from "./backup-errors.ts";
 import {
   type Chain,
   chainFor,
@@ -117,7 +117,7 @@ function targetAt(chains: readonly Chain[], revision: number): RestoreTarget {
     (each) => `${Math.max(1, each.full.compactRevision)} to ${endRevision(each)}`,
   );
   if (ranges.length > 8) ranges.splice(1, ranges.length - 7, "others");
-  throw new OperationError(
+  throw new MissingRevisionError(
     `no backup has revision ${revision}`,
     `the backups cover revisions ${ranges.join(", and ")}`,
   );

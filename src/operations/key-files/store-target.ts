@@ -21,12 +21,12 @@ import {
   type WriteReply,
 } from "./key-import.ts";
 
-const maxTxnOperations = 128;
+export const maxTxnOperations = 128;
 /** gRPC's limit is this much above the store's request limit. */
 const minMessageLimitBytes = 512 * 1024;
 
 /** After a failure with one of these codes, the write may still be committed later. */
-const indefiniteCodes: ReadonlySet<StatusCode> = new Set([
+export const indefiniteCodes: ReadonlySet<StatusCode> = new Set([
   Status.CANCELLED,
   Status.UNKNOWN,
   Status.DEADLINE_EXCEEDED,

@@ -8,7 +8,7 @@ import { Empty, FailureNotice, Loading } from "../components/notice.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { request, withQuery } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
-import { attempt } from "../lib/toasts.ts";
+import { attempt, showToast } from "../lib/toasts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { CopyDialog } from "./copy-dialog.tsx";
@@ -175,7 +175,10 @@ function DeleteAll(props: {
     attempt(async () => {
       const { revision, count } = await request<ChangeReply>("DELETE", "/api/key", { prefix });
       onChanged();
-      offerRestore({ prefix, revision }, `Deleted ${formatNumberOf(count, "key")}`, onChanged);
+      const text = `Deleted ${formatNumberOf(count, "key")}`;
+      // A deletion that finds no key creates no revision, so `revision` belongs to another change.
+      if (count === 0) showToast(text);
+      else offerRestore({ prefix, revision }, text, onChanged);
     });
   return (
     <Confirm

@@ -46,15 +46,17 @@ export function contentOf(value: ShownValue, revision: number): PutContent {
 
 /**
  * Shows a toast after a deletion, with an Undo button that restores the keys from the store's
- * history.
+ * history. The toast also names the command that does so after it has disappeared.
  */
 export function offerRestore(what: RestoreRequest, text: string, onChanged: () => void): void {
   const run = () =>
     attempt(async () => {
       const { count, skipped } = await request<RestoreReply>("POST", "/api/restore", what);
       onChanged();
-      const rest = skipped > 0 ? `; skipped ${skipped} that had a lease or had been recreated` : "";
+      const rest =
+        skipped > 0 ? `; skipped ${skipped} whose lease had ended or that had been recreated` : "";
       showToast(`Restored ${formatNumberOf(count, "key")}${rest}`);
     });
-  showToast(text, { action: { label: "Undo", run } });
+  const hint = `To undo it later: portal revert ${what.revision}`;
+  showToast(text, { hint, action: { label: "Undo", run } });
 }

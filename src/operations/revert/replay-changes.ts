@@ -1,0 +1,90 @@
+// Replays past changes with a watch, and stops at a given revision.
+//
+// A watcher buffers thousands of events with their values while its reader is busy. The visitor is
+// therefore synchronous. A caller that has to wait stops the replay and starts another one later.
+
+import { latin1 } from "../../base/bytes.ts";
+import type { Client } from "../../client/client.ts";
+import { CompactedError, RolledBackError } from "../../client/errors.ts";
+import type { WatchEvent } from "../../client/watch/watch-event.ts";
+import type { ByteString } from "../key-files/byte-string.ts";
+import { currentHeader, type KeyScope, selectorOf } from "./key-scope.ts";
+
+const progressIntervalMs = 100;
+const probeIntervalMs = 2_000;
+
+export interface ReplayOptions {
+  readonly first: number;
+  /** The store must have reached this revision. */
+  readonly last: number;
+  readonly ignore?: "puts";
+  /** Stops the replay early, between two revisions. */
+  readonly isFull?: () => boolean;
+}
+
+/**
+ * Resolves to the revision up to which every change has been visited. Rejects with a
+ * CompactedError if `first` is compacted, and with the error of a read if the store is unreachable.
+ */
+export async function replayChanges(
+  client: Client,
+  scope: KeyScope,
+  { first, last, ignore, isFull }: ReplayOptions,
+  visit: (event: WatchEvent) => void,
+): Promise<number> {
+  if (first > last) return last;
+  const failed = new AbortController();
+  const watcher = client.watch(selectorOf(scope), {
+    startRevision: first,
+    progressNotify: true,
+    signal: failed.signal,
+    ...(ignore && { ignore }),
+  });
+  // The server ignores a request for progress until the watch has caught up.
+  const progress = setInterval(() => client.requestWatchProgress(), progressIntervalMs);
+  // A watch reconnects forever, and a long history can keep it silent, so only a read reveals an outage.
+  const probe = setInterval(
+    () => currentHeader(client, scope).catch((error: unknown) => failed.abort(error)),
+    probeIntervalMs,
+  );
+  try {
+    for await (const { events, revision } of watcher.batches()) {
+      for (const event of events) if (event.revision <= last) visit(event);
+      if (revision >= last || isFull?.()) return Math.min(revision, last);
+    }
+    throw new Error("The watch has ended without an error");
+  } catch (error) {
+    throw failed.signal.reason ?? error;
+  } finally {
+    clearInterval(progress);
+    clearInterval(probe);
+  }
+}
+
+/** Returns the keys that were deleted in these revisions, as far as they are not compacted. */
+export async function deletedKeys(
+  client: Client,
+  scope: KeyScope,
+  { first, last }: Pick<ReplayOptions, "first" | "last">,
+  isWanted: (key: ByteString) => boolean = () => true,
+): Promise<Set<ByteString>> {
+  const keys = new Set<ByteString>();
+  for (let from = first; ; ) {
+    try {
+      await replayChanges(client, scope, { first: from, last, ignore: "puts" }, ({ kv }) => {
+        const key = latin1(kv.key);
+        if (isWanted(key)) keys.add(key);
+      });
+      return keys;
+    } catch (error) {
+      from = revisionAfterCompaction(error, from);
+    }
+  }
+}
+
+/** Returns the oldest revision that can be watched. Throws `error` if it is not a compaction. */
+export function revisionAfterCompaction(error: unknown, tried: number): number {
+  const isCompaction = error instanceof CompactedError && !(error instanceof RolledBackError);
+  if (!isCompaction || error.compactRevision <= tried) throw error;
+  return error.compactRevision;
+}
