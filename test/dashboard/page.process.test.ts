@@ -110,6 +110,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await expect.poll(() => dialog.innerText()).toContain(`${root}gone/`);
     await dialog.getByRole("button", { name: "Delete 3 keys" }).click();
     await expect.poll(() => value(`${root}gone/b`)).toBeUndefined();
+    await page.getByText(/^Or run later: portal revert \d+$/).waitFor();
     await page.getByRole("button", { name: "Undo" }).click();
     await expect.poll(() => value(`${root}gone/b`)).toBe("b");
   });

@@ -14,7 +14,7 @@ import { deletedKeys } from "../../operations/revert/replay-changes.ts";
 import { type SavedPlan, savePlan } from "../../operations/revert/saved-plan.ts";
 import { Spool } from "../../operations/revert/spool.ts";
 import { type Cli, type CommandRun, confirm } from "../context/command-run.ts";
-import { withProgress } from "../context/progress-bar.ts";
+import { withProgress, withSpinner } from "../context/progress-bar.ts";
 import { onInterrupt } from "../terminal/interrupt.ts";
 import { hiddenKeys } from "./hidden-values.ts";
 import { countWrites, printPlan, reportResult, skipLine } from "./revert-report.ts";
@@ -75,7 +75,8 @@ async function planAndAsk(
   }
   if (plan.counts.create === 0) return { plan, deletedSince: new Set() };
   const since = { first: revision + 1, last: (await currentHeader(client, scope)).revision };
-  return { plan, deletedSince: await deletedKeys(client, scope, since) };
+  const deleted = deletedKeys(client, scope, since);
+  return { plan, deletedSince: await withSpinner(cli, "checking for later changes", deleted) };
 }
 
 async function makePlan(request: RevertRequest, dependencies: Dependencies) {

@@ -24,6 +24,8 @@ import { RequestError } from "./request-error.ts";
 
 /** Maximum number of keys in one restore. `portal revert` has no such limit. */
 const maxRestoredKeys = 10_000;
+/** After this time, a restore continues with the later deletions that it has found so far. */
+const maxHistoryWaitMs = 5_000;
 const defaultMaxRequestBytes = 1.5 * 1024 * 1024;
 
 export async function putKey(
@@ -130,7 +132,8 @@ export async function restore(
       { scope, goal: { kind: "undelete" }, revision: current },
       { client, past },
     );
-    const deletedSince = await deletedKeys(client, scope, { first: revision + 1, last: current });
+    const since = { first: revision + 1, last: current, maxWaitMs: maxHistoryWaitMs };
+    const deletedSince = await deletedKeys(client, scope, since);
     const { written, revisions, failure } = await applyRevert(client, steps, { deletedSince });
     if (failure) throw failure;
     return { revision: revisions.last, count: written, skipped: count - written };

@@ -20,6 +20,8 @@ export interface ReplayOptions {
   readonly ignore?: "puts";
   /** Stops the replay early, between two revisions. */
   readonly isFull?: () => boolean;
+  /** Stops the replay early after this time. etcd's gRPC proxy never reports that it is complete. */
+  readonly maxWaitMs?: number;
 }
 
 /**
@@ -29,7 +31,7 @@ export interface ReplayOptions {
 export async function replayChanges(
   client: Client,
   scope: KeyScope,
-  { first, last, ignore, isFull }: ReplayOptions,
+  { first, last, ignore, isFull, maxWaitMs }: ReplayOptions,
   visit: (event: WatchEvent) => void,
 ): Promise<number> {
   if (first > last) return last;
@@ -47,17 +49,19 @@ export async function replayChanges(
     () => currentHeader(client, scope).catch((error: unknown) => failed.abort(error)),
     probeIntervalMs,
   );
+  const limit = maxWaitMs === undefined ? undefined : setTimeout(() => watcher.cancel(), maxWaitMs);
   try {
     for await (const { events, revision } of watcher.batches()) {
       for (const event of events) if (event.revision <= last) visit(event);
       if (revision >= last || isFull?.()) return Math.min(revision, last);
     }
-    throw new Error("The watch has ended without an error");
+    return watcher.nextRevision - 1;
   } catch (error) {
     throw failed.signal.reason ?? error;
   } finally {
     clearInterval(progress);
     clearInterval(probe);
+    clearTimeout(limit);
   }
 }
 
@@ -65,13 +69,13 @@ export async function replayChanges(
 export async function deletedKeys(
   client: Client,
   scope: KeyScope,
-  { first, last }: Pick<ReplayOptions, "first" | "last">,
+  options: Pick<ReplayOptions, "first" | "last" | "maxWaitMs">,
   isWanted: (key: ByteString) => boolean = () => true,
 ): Promise<Set<ByteString>> {
   const keys = new Set<ByteString>();
-  for (let from = first; ; ) {
+  for (let from = options.first; ; ) {
     try {
-      await replayChanges(client, scope, { first: from, last, ignore: "puts" }, ({ kv }) => {
+      await replayChanges(client, scope, { ...options, first: from, ignore: "puts" }, ({ kv }) => {
         const key = latin1(kv.key);
         if (isWanted(key)) keys.add(key);
       });

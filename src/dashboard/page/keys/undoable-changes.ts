@@ -57,6 +57,6 @@ export function offerRestore(what: RestoreRequest, text: string, onChanged: () =
         skipped > 0 ? `; skipped ${skipped} whose lease had ended or that had been recreated` : "";
       showToast(`Restored ${formatNumberOf(count, "key")}${rest}`);
     });
-  const hint = `To undo it later: portal revert ${what.revision}`;
+  const hint = `Or run later: portal revert ${what.revision}`;
   showToast(text, { hint, action: { label: "Undo", run } });
 }
