@@ -157,8 +157,8 @@ test.each([
 
 test("adapts to the server's limits, and skips only a value that no transaction can hold", async () => {
   const { client, run, contents } = await startStore({
-    "max-txn-ops": 10,
-    "max-request-bytes": 5_000,
+    "max-txn-ops": "10",
+    "max-request-bytes": "5000",
   });
   const keys = { ...numberedKeys("k/", 60), "k/a": "a".repeat(3_000), "k/b": "b".repeat(3_000) };
   for (const [key, value] of Object.entries(keys)) await client.put(key, value);
