@@ -60,13 +60,15 @@ export async function countWork(checkout) {
   try {
     const results = {};
     await answerOf(client);
-    for (const [name, workload] of Object.entries(workloads)) {
+    // Background work, such as that after the start, can only add to a count, so the lower of two is kept.
+    for (const [name, workload] of [...Object.entries(workloads), ...Object.entries(workloads)]) {
       await ask(client, { ...workload, rounds: 1, connects: true });
       await Promise.all([ask(server, "start"), ask(client, "start")]);
       await ask(client, workload);
-      const totals = await Promise.all([ask(server, "stop"), ask(client, "stop")]);
-      results[`server: ${name}`] = perRequest(totals[0], workload);
-      results[`client: ${name}`] = perRequest(totals[1], workload);
+      for (const [side, child] of Object.entries({ server, client })) {
+        const row = `${side}: ${name}`;
+        results[row] = lowerOf(perRequest(await ask(child, "stop"), workload), results[row]);
+      }
     }
     return results;
   } finally {
@@ -83,4 +85,9 @@ function perRequest(totals, { callers, rounds }) {
     .filter(([, calls]) => calls > 0);
   const calls = functions.reduce((sum, [, count]) => sum + count, 0);
   return { calls, promises: share(totals.promises), bytes: share(totals.bytes), functions };
+}
+
+function lowerOf(one, other = one) {
+  const promises = Math.min(one.promises, other.promises);
+  return { ...(one.calls < other.calls ? one : other), promises };
 }
