@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 
 const file = new URL("budgets.json", import.meta.url);
-/** V8's allocations vary from run to run, and between its versions. */
-const byteTolerance = 1.1;
+/** V8 reports the heap's growth in pages, each of which is almost this much for each of 100 requests. */
+const byteTolerance = 3_000;
 /** A request that arrives in the same turn of the event loop as the last reply saves a read of the clock. */
 const callTolerance = 3;
 
@@ -28,7 +28,7 @@ export function findExcesses(counts, budgets, units = ["calls", "promises", "byt
       const limits = {
         calls: budget + callTolerance,
         promises: budget,
-        bytes: budget * byteTolerance,
+        bytes: budget + byteTolerance,
       };
       return count[unit] <= limits[unit]
         ? []
