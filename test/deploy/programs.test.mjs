@@ -44,8 +44,11 @@ skipAfterFailure();
 
 test("the manual shows the files that are tested", () => {
   const page = readFileSync(join(root, "docs/apps/programs.md"), "utf8");
-  for (const { name } of programs)
-    assert(page.includes(readFileSync(join(import.meta.dirname, "programs", name, "portal.yaml"))));
+  for (const path of [
+    ...programs.map(({ name }) => `${name}/portal.yaml`),
+    "node-red/settings.cjs",
+  ])
+    assert(page.includes(readFileSync(join(import.meta.dirname, "programs", path))), path);
 });
 
 describe.each(programs)("$name", ({ name, app, secret, config }) => {
