@@ -7,7 +7,8 @@ import {
   undoCommand,
 } from "../../src/cli/revert/testing/store-commands.ts";
 import { Client } from "../../src/client/index.ts";
-import { startServerForTest, temporaryPaths } from "./fixtures.mjs";
+import { binary } from "./binaries.mjs";
+import { closedEndpoint, startProgram, startServerForTest, temporaryPaths } from "./fixtures.mjs";
 
 const newPath = temporaryPaths("revert");
 
@@ -15,7 +16,7 @@ async function start(args = []) {
   const { endpoint } = await startServerForTest("etcd", { args });
   const client = new Client({ endpoints: endpoint });
   onTestFinished(() => client.close());
-  return storeCommands(client, endpoint);
+  return { endpoint, ...storeCommands(client, endpoint) };
 }
 
 test("lists and undoes a deletion, with leases, later changes and a low limit", async () => {
@@ -60,4 +61,24 @@ test("reads compacted keys from etcd's snapshot and from a chain", async () => {
   expect(await contents("p/")).toEqual({ "p/a": "1", "p/b": "2" });
   await run("revert", "--prefix", "p/", "--from", snapshot, "--yes");
   expect(await contents("p/")).toEqual({ "p/a": "1", "p/b": "1" });
+});
+
+test("refuses etcd's gRPC proxy, through which a replay would never end", async () => {
+  const { client, endpoint, putAll, contents } = await start();
+  const before = await putAll({ "p/a": "1" });
+  const { revision } = await client.delete("p/a");
+  await client.put("other", "");
+  const address = await closedEndpoint();
+  const flags = [`--endpoints=${endpoint}`, `--listen-addr=${address}`];
+  startProgram(binary("etcd"), ["grpc-proxy", "start", ...flags]);
+  const { run } = storeCommands(client, address);
+  await expect.poll(async () => (await run("get", "other")).code).toBe(0);
+  const results = await Promise.all(
+    ["history p/a", `revert ${revision} --yes`, `revert --prefix p/ --to ${before} --yes`].map(
+      (line) => run(...line.split(" "), "--command-timeout=3s"),
+    ),
+  );
+  const err = expect.stringMatching(/etcd's gRPC proxy.*pass a member's address/s);
+  for (const result of results) expect(result).toEqual({ code: 1, out: "", err });
+  expect(await contents("p/")).toEqual({});
 });

@@ -13,6 +13,7 @@ import {
   readHistory,
 } from "../../operations/revert/key-history.ts";
 import { ValueReader } from "../../operations/revert/read-values.ts";
+import { checkWatchProgress } from "../../operations/revert/replay-changes.ts";
 import { type CommandRun, singleArgument } from "../context/command-run.ts";
 import { ProgressBar } from "../context/progress-bar.ts";
 import { leaseHex } from "../output/view.ts";
@@ -37,6 +38,7 @@ export async function runHistory(run: CommandRun, args: string[], flags: History
   if ((flags.rev ?? 0) < 0) throw new UsageError("--rev must not be negative");
   const { cli } = run;
   await run.withClient(async (client) => {
+    await checkWatchProgress(client, scope, run.callOptions.timeoutMs);
     const isHidden = await hiddenKeys(client, flags.showSecrets);
     using bar = new ProgressBar(cli, "reading the history", {});
     const onProgress = (done: number, total: number) => bar.update(done, total);

@@ -10,7 +10,7 @@ import { futureRevisionError } from "../../operations/revert/key-history.ts";
 import { currentHeader } from "../../operations/revert/key-scope.ts";
 import { storeState } from "../../operations/revert/past-state.ts";
 import { planRevert } from "../../operations/revert/plan-revert.ts";
-import { deletedKeys } from "../../operations/revert/replay-changes.ts";
+import { checkWatchProgress, deletedKeys } from "../../operations/revert/replay-changes.ts";
 import { type SavedPlan, savePlan } from "../../operations/revert/saved-plan.ts";
 import { Spool } from "../../operations/revert/spool.ts";
 import { type Cli, type CommandRun, confirm } from "../context/command-run.ts";
@@ -36,6 +36,9 @@ interface ApprovedPlan {
 export async function runRevert(run: CommandRun, args: string[], flags: RevertFlags) {
   const request = parseRequest(args, flags);
   await run.withClient(async (client) => {
+    await checkWatchProgress(client, request.scope, run.callOptions.timeoutMs).catch((error) => {
+      throw explainPlanFailure(error, request);
+    });
     using interruption = onInterrupt();
     const { signal } = interruption;
     const storages = new Storages(flags);

@@ -4,6 +4,7 @@
 // therefore synchronous. A caller that has to wait stops the replay and starts another one later.
 
 import { latin1 } from "../../base/bytes.ts";
+import { OperationError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { CompactedError, RolledBackError } from "../../client/errors.ts";
 import type { WatchEvent } from "../../client/watch/watch-event.ts";
@@ -63,6 +64,30 @@ export async function replayChanges(
     clearInterval(probe);
     clearTimeout(limit);
   }
+}
+
+/**
+ * Rejects with an OperationError if the endpoint does not report a watch's progress within
+ * `timeoutMs`, where 0 means no limit. A replay through such an endpoint would never end.
+ *
+ * The replay itself cannot have this limit, because a long history can keep it silent for any time.
+ * This watch has only one revision to catch up on.
+ */
+export async function checkWatchProgress(
+  client: Client,
+  scope: KeyScope,
+  timeoutMs: number,
+): Promise<void> {
+  const { revision } = await currentHeader(client, scope);
+  if (client.isOnPortal) return;
+  const key = { key: scope.key || "\0", isPrefix: false };
+  const limit = timeoutMs > 0 && { maxWaitMs: timeoutMs };
+  const options = { first: revision, last: revision, ignore: "puts", ...limit } as const;
+  if ((await replayChanges(client, key, options, () => {})) >= revision) return;
+  throw new OperationError(
+    "cannot read the history, because the endpoint did not report a watch's progress in time",
+    "etcd's gRPC proxy never does, so pass a member's address in --endpoints; if it is a slow member, raise --command-timeout",
+  );
 }
 
 /** Returns the keys that were deleted in these revisions, as far as they are not compacted. */
