@@ -65,7 +65,7 @@ export function skipLine(key: string, reason: keyof typeof reasons): string {
 /** Prints what was written and how to undo it. Throws if the revert is incomplete. */
 export async function reportResult(
   cli: Cli,
-  { written, unknown, refused, revisions, failure }: RevertResult,
+  { written, unknown, refused, revisions, failure, deniedKey }: RevertResult,
   total: number,
   { scope }: RevertRequest,
 ): Promise<void> {
@@ -73,13 +73,20 @@ export async function reportResult(
   const remaining = total - written - unknown - skipped;
   const flag = scope.isPrefix ? "--prefix" : "--only-key";
   const keys = scope.key === "" ? "" : ` ${flag} ${shellWord(displayText(scope.key))}`;
+  const advice = deniedKey === undefined ? " Run the command again to continue." : "";
   const lines = [
     `Reverted ${keyCount(written)}.`,
     unknown > 0 && `The store did not confirm ${keyCount(unknown)}, which may have been written.`,
-    remaining > 0 && `Did not write ${keyCount(remaining)}. Run the command again to continue.`,
+    remaining > 0 && `Did not write ${keyCount(remaining)}.${advice}`,
     written > 0 && `To undo this: ${cli.name} revert ${revisions}${keys}`,
   ];
   await cli.print(`${lines.filter(Boolean).join("\n")}\n`);
+  if (deniedKey !== undefined) {
+    throw new OperationError(
+      `cannot write "${displayText(deniedKey)}": permission denied`,
+      "run the command again as a user who may write that key, or leave it out with a longer --prefix",
+    );
+  }
   if (failure) throw failure;
   if (remaining > 0) throw new InterruptedError("the revert was interrupted");
   if (skipped === 0) return;

@@ -192,9 +192,11 @@ test("needs permissions only for its keys, and continues after a run that has st
   expect((await run("history", "p/b", "--user=ann:pw")).out).toContain(`${revision} delete p/b`);
   const stopped = await run(...command, "--prefix", "p/");
   expect(stopped).toMatchObject({ code: 1, err: expect.stringContaining("permission denied") });
-  expect(stopped.out).toContain("Reverted 128 keys.\nDid not write 73 keys.");
+  expect(stopped.err).toMatch(/"p\/b".*\n.*as a user who may write that key/);
+  // The same command would stop at the same key.
+  expect(stopped.out).toContain("Reverted 200 keys.\nDid not write 1 key.\n");
   const { out } = await run("revert", revision, "--yes", "--user=root:pw");
-  expect(out).toContain("73 to create, 0 to change, 0 to delete\nReverted 73 keys.");
+  expect(out).toContain("1 to create, 0 to change, 0 to delete\nReverted 1 key.");
 });
 
 test("refuses unclear arguments and revisions that it cannot undo", async () => {

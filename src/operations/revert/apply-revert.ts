@@ -42,6 +42,8 @@ export interface RevertResult {
   readonly refused: Record<Refusal, number>;
   readonly revisions: RevisionList;
   failure?: PortalError;
+  /** The key at which the run stopped, if the failure is a missing permission. */
+  deniedKey?: string;
 }
 
 const kubernetesPrefix = "/registry/";
@@ -102,7 +104,8 @@ class StepWriter {
     } catch (error) {
       if (!(error instanceof PortalError)) throw error;
       const hasLostLease = hasReason(error, "leaseNotFound");
-      if (steps.length > 1 && (hasLostLease || exceedsLimit(error))) {
+      const isDenied = hasReason(error, "permissionDenied");
+      if (steps.length > 1 && (hasLostLease || isDenied || exceedsLimit(error))) {
         if (hasReason(error, "tooManyOperations")) this.#maxOperations = steps.length - 1;
         return this.#writeHalves(steps);
       }
@@ -111,6 +114,7 @@ class StepWriter {
       // etcd applies the transaction that exceeds its quota, and then reports an error.
       if (indefiniteCodes.has(error.code) || error.reason === "noSpace")
         this.result.unknown = steps.length;
+      if (isDenied) this.result.deniedKey = first.key;
       this.result.failure = error;
       return;
     }
