@@ -113,3 +113,18 @@ test("refuses the backups of another cluster, even one with the same IDs, unless
   expect((await other.run(...command, "--other-cluster")).out).toContain("skip p/leased");
   expect(await other.contents()).toEqual({ "p/a": "theirs", "p/b": "theirs" });
 });
+
+test("names the remedy if the latest backup was made after the deletion", async () => {
+  const { client, run, putAll, contents, folder } = await startStore({}, onDisk);
+  const backups = join(folder, "backups");
+  const before = await putAll({ "p/a": "1" });
+  await run("backup", backups);
+  const { revision } = await client.delete("p/a");
+  await run("backup", backups);
+  const command = ["revert", "--prefix=p/", "--deleted-only", `--from=${backups}`, "--yes"];
+  const { code, err } = await run(...command);
+  expect(code).toBe(0);
+  expect(err).toMatch(new RegExp(`revision ${revision}\\b.*earlier revision or time in --to`));
+  expect(await run(...command, `--to=${before}`)).toMatchObject({ code: 0, err: "" });
+  expect(await contents()).toEqual({ "p/a": "1" });
+});

@@ -63,12 +63,21 @@ async function planAndAsk(
 ): Promise<ApprovedPlan | undefined> {
   const { cli, client } = dependencies;
   const { scope } = request;
-  const { plan, revision } = await makePlan(request, dependencies).catch((error: unknown) => {
-    throw explainPlanFailure(error, request);
-  });
+  const { plan, revision, pastRevision } = await makePlan(request, dependencies).catch(
+    (error: unknown) => {
+      throw explainPlanFailure(error, request);
+    },
+  );
   await printPlan(cli, plan, request, await hiddenKeys(client, request.showSecrets));
   if (request.dryRun || countWrites(plan) === 0) {
     await cli.print("Nothing was written.\n");
+    // With frequent backups, the latest one usually contains the mistake already.
+    if (request.goal.kind !== "undo" && Object.values(plan.counts).every((count) => count === 0)) {
+      const point = request.from ? "revision or time" : "revision";
+      cli.note(
+        `Note: the keys were compared with revision ${pastRevision}. If the mistake had happened by then, pass an earlier ${point} in --to.`,
+      );
+    }
     return undefined;
   }
   if (!request.yes) {
@@ -97,7 +106,7 @@ async function makePlan(request: RevertRequest, dependencies: Dependencies) {
     const steps = planRevert({ scope, goal, revision, onProgress }, { client, past });
     return savePlan(steps, spool, { omitsValues: request.dryRun ?? false });
   });
-  return { plan, revision };
+  return { plan, revision, pastRevision: past.revision };
 }
 
 function explainPlanFailure(error: unknown, { from, goal, to, scope }: RevertRequest): unknown {
