@@ -235,3 +235,11 @@ test("`del` asks before it deletes a range on a terminal, unless it is etcdctl o
   expect(err).toContain("within next 2 seconds");
   expect(await contents()).toEqual({ b: "1" });
 });
+
+test("shows the lease of a key that it would delete, such as a held lock", async () => {
+  const { client, run } = await startStore();
+  const { id } = await client.leases.grant({ ttlMs: 600_000 });
+  await client.put("p/lock", "holder", { lease: id });
+  const { out } = await run("revert", "--prefix=p/", "--to=1", "--dry-run");
+  expect(out).toMatch(new RegExp(`^delete p/lock \\(lease 0*${id.toString(16)}\\): holder$`, "m"));
+});

@@ -193,7 +193,9 @@ function writeOf(key: ByteString, old: PastValue | undefined, current: KeyValue 
   const { value, lease } = old ?? { value: emptyBytes, lease: 0n };
   const step = { key, expected: current?.modRevision ?? 0, value, lease };
   if (!current) return { action: "create", preview: previewOf(value), ...step };
-  if (!old) return { action: "delete", preview: previewOf(current.value), ...step };
+  // A deletion has the current lease, so that the plan reveals a lock that is being held.
+  if (!old)
+    return { action: "delete", preview: previewOf(current.value), ...step, lease: current.lease };
   return { action: "change", preview: previewOfChange(current.value, value), ...step };
 }
 
