@@ -1,5 +1,6 @@
 // Tests `portal revert --from` with snapshots, archives and chains of backups.
 
+import { randomBytes } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -127,4 +128,26 @@ test("names the remedy if the latest backup was made after the deletion", async 
   expect(err).toMatch(new RegExp(`revision ${revision}\\b.*earlier revision or time in --to`));
   expect(await run(...command, `--to=${before}`)).toMatchObject({ code: 0, err: "" });
   expect(await contents()).toEqual({ "p/a": "1" });
+});
+
+test("advises a snapshot before the compaction that a full store needs", async () => {
+  const flags = { "quota-backend-bytes": "300000", "compact-when-full": "false" };
+  const { client, run, putAll, contents, folder } = await startStore(flags, onDisk);
+  await putAll({ "p/a": "1" });
+  const { revision } = await client.delete("p/a");
+  let last = revision;
+  await expect(async () => {
+    for (let count = 0; count < 100; count++)
+      last = (await client.put("filler", randomBytes(100_000))).revision;
+  }).rejects.toMatchObject({ reason: "noSpace" });
+  const command = ["revert", String(revision), "--yes"];
+  const { code, err } = await run(...command);
+  expect([code, err]).toEqual([1, expect.stringMatching(/Hint: first run `portal snapshot save/)]);
+  const snapshot = join(folder, "saved.db");
+  await run("snapshot", "save", snapshot);
+  await client.kv.compact(last, { physical: true });
+  await run("defrag");
+  await run("alarm", "disarm");
+  expect((await run(...command, "--from", snapshot)).code).toBe(0);
+  expect(await contents("p/")).toEqual({ "p/a": "1" });
 });

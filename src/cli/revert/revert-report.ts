@@ -67,7 +67,7 @@ export async function reportResult(
   cli: Cli,
   { written, unknown, refused, revisions, failure, deniedKey }: RevertResult,
   total: number,
-  { scope }: RevertRequest,
+  { scope, from }: RevertRequest,
 ): Promise<void> {
   const skipped = refused.conflict + refused.leaseEnded + refused.tooLarge;
   const remaining = total - written - unknown - skipped;
@@ -85,6 +85,13 @@ export async function reportResult(
     throw new OperationError(
       `cannot write "${displayText(deniedKey)}": permission denied`,
       "run the command again as a user who may write that key, or leave it out with a longer --prefix",
+    );
+  }
+  // The usual remedy for a full store is a compaction, which would make this revert impossible.
+  if (failure?.reason === "noSpace" && !from) {
+    throw new OperationError(
+      failure.message,
+      "first run `portal snapshot save FILE`, because a compaction discards the values that this revert needs; then free space as `portal du` advises, and run the command again with --from FILE",
     );
   }
   if (failure) throw failure;
