@@ -47,6 +47,7 @@ export function findProblem(builder: PlanBuilder, replicaSet: ReplicaSet, health
     earlierFailure(replicaSet) ??
     refusal(replicaSet) ??
     crashLoop(replicaSet) ??
+    exitWhileClientsWait(replicaSet) ??
     missedDeadline(builder, replicaSet, healthy)
   );
 }
@@ -118,18 +119,41 @@ function crashLoop({ fresh, record, worker }: ReplicaSet): string | undefined {
   return describeCrashes(crashed);
 }
 
+/**
+ * The clients of a single `stop-first` instance wait through every restart, so its first exit fails
+ * the generation. A rollback keeps its restarts, because the failed release may have left a lock behind.
+ */
+function exitWhileClientsWait(replicaSet: ReplicaSet): string | undefined {
+  const { fresh, record, spec, worker } = replicaSet;
+  const { order, rollBack } = spec.update;
+  const hasWaitingClients =
+    spec.count === 1 && order === "stop-first" && (spec.site || spec.expose);
+  if (!hasWaitingClients || !rollBack || goodGenerationOf(replicaSet) === undefined)
+    return undefined;
+  if (worker.deployment?.value.takesBack !== undefined) return undefined;
+  const exited = fresh.find(({ state }) => {
+    if (state?.generation !== record.generation || state.ready) return false;
+    // A backoff without an exit can mean that the machine lacks memory, which counts as no restart.
+    return state.restarts > 0 || (state.phase === "backoff" && hasExit(state));
+  });
+  return describeCrashes(exited);
+}
+
+function hasExit({ exitCode, signal }: NonNullable<Allocation["state"]>): boolean {
+  return exitCode !== undefined || signal !== undefined;
+}
+
 function describeCrashes(crashed: Allocation | undefined): string | undefined {
   const state = crashed?.state;
   if (!crashed || !state) return undefined;
   // The message of a process that has only just started again says nothing about the crashes.
-  const hasExit = state.exitCode !== undefined || state.signal !== undefined;
   // The cause of a backoff omits the next restart, which the rollback cancels.
   const message =
-    state.phase === "starting" && hasExit
+    state.phase === "starting" && hasExit(state)
       ? describeProcessEnd(state)
       : (state.backoffCause ?? state.message);
   const what = describeAllocation({ ...crashed, state: { ...state, message } });
-  return `${what}, after ${state.restarts} restarts`;
+  return state.restarts > 1 ? `${what}, after ${state.restarts} restarts` : what;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { PlanWorld } from "../testing/plan-world.ts";
+import { keys } from "../../shared/model/keys.ts";
+import { PlanWorld, type TestSpec } from "../testing/plan-world.ts";
 
 const startFirst = { name: "web", update: { order: "start-first" as const } };
 const stopFirst = { name: "web", update: { order: "stop-first" as const } };
@@ -54,4 +55,42 @@ test("an update that asks for start-first overlaps with a stop-first instance", 
   world.worker(startFirst);
   world.settle();
   expect(world.placed).toEqual(["web/0@a:1", "web/1@a:2"]);
+});
+
+const site = { ...stopFirst, site: {}, expose: { port: 8080 } };
+
+/** Reports that the only instance has exited for the first time, and returns the resulting generation. */
+function exitOnce(world: PlanWorld) {
+  const key = keys.state("a", "web", "0");
+  const exit = { phase: "backoff", exitCode: 1, backoffCause: "exited with code 1" };
+  world.put(key, { ...world.json<object>(key), ...exit });
+  world.step();
+  return world.record("web")?.generation;
+}
+
+function updating(spec: TestSpec) {
+  const world = new PlanWorld();
+  world.agent("a");
+  world.worker(spec);
+  world.run();
+  world.outcomes.set("web/2", "starting");
+  world.worker({ ...spec, priority: 1 });
+  world.settle();
+  return world;
+}
+
+test("a release for which clients are waiting is rolled back at its first exit", () => {
+  const world = updating(site);
+  expect(exitOnce(world)).toBe(3);
+  expect(world.view("web")?.deployment?.message).toMatch(/web\/0 on agent a: exited with code 1$/);
+});
+
+test.each<[string, TestSpec]>([
+  ["has no stable address", stopFirst],
+  ["has a second instance", { ...site, count: 2 }],
+  ["is not rolled back", { ...site, update: { order: "stop-first", rollBack: false } }],
+])("a release that %s is restarted after its first exit", (_, spec) => {
+  const world = updating(spec);
+  expect(exitOnce(world)).toBe(2);
+  expect(world.view("web")?.deployment?.state).toBe("rolling");
 });
