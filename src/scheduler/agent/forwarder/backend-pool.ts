@@ -4,6 +4,7 @@
 //
 // Invariant: a connection counts from before its dial until it closes, and a withdrawn instance has
 // no idle connections. One that is missing from `busy` therefore gets no further data from this agent.
+// The one exception is described at `isSuccessorAwaited`.
 
 import { isDeepStrictEqual } from "node:util";
 import { backoffDelayMs } from "../../../base/async/backoff.ts";
@@ -57,6 +58,8 @@ export interface Upstream {
     Pick<Backend, "speaksHttp" | "health" | "traits" | "isWithdrawn">;
   /** Closes the connection, or keeps it for `takeIdle` if it is between two exchanges. */
   readonly release: (isReusable?: boolean) => void;
+  /** Notes that the exchange has no natural end, as with a WebSocket. It lasts until `release`. */
+  readonly noteEndless: () => void;
 }
 
 export interface ConnectOptions {
@@ -90,6 +93,8 @@ interface Backend extends InstanceRef {
   readonly address: Target;
   /** Requests must not change this set. The garbage of a busy Set survives minor collections. */
   readonly links: Set<Link>;
+  /** The links of `Upstream.noteEndless`. */
+  readonly endless: Set<Link>;
   /** The links without a user, oldest first. */
   readonly idle: Link[];
   idleTimer?: Timer | undefined;
@@ -130,6 +135,11 @@ const suspicion = { initialMs: 1_000, maxMs: 30_000 } as const;
 export class BackendPool {
   /** How long a client may wait while an instance is being replaced. See `EndpointRecord.waitMs`. */
   replacementWaitMs = 0;
+  /**
+   * Whether the only instance must stop before its successor starts. Endless exchanges then do not
+   * make it `busy`, because every other client would wait for them until the drain times out.
+   */
+  isSuccessorAwaited = false;
   readonly #worker: string;
   readonly #dependencies: BackendPoolDependencies;
   readonly #ready = new Map<string, Backend>();
@@ -146,7 +156,7 @@ export class BackendPool {
 
   /** The ids of the withdrawn instances that still have connections. */
   get busy(): string[] {
-    return [...this.#withdrawn].map(({ id }) => id);
+    return [...this.#withdrawn].filter((it) => !this.#isDispensable(it)).map(({ id }) => id);
   }
 
   /** See `ListenerRecord.failing`. */
@@ -201,7 +211,8 @@ export class BackendPool {
         health: new TrafficHealth({ ...this.#dependencies, served: this.#served }),
         traits: new ServerTraits(),
       };
-      this.#ready.set(id, { ...instance, address, ...seen, links: new Set(), idle: [], ...unused });
+      const links = { links: new Set<Link>(), endless: new Set<Link>(), idle: [] };
+      this.#ready.set(id, { ...instance, address, ...seen, ...links, ...unused });
       this.#added.wake();
     }
     if (!before) return;
@@ -285,6 +296,11 @@ export class BackendPool {
     return [...[...this.#withdrawn].filter((one) => one.isLingering), ...this.#ready.values()];
   }
 
+  /** Whether a withdrawn instance may stop although it has connections. */
+  #isDispensable({ isWithdrawn, links, endless }: Backend): boolean {
+    return isWithdrawn && this.isSuccessorAwaited && links.size === endless.size;
+  }
+
   #forgetIfDrained(backend: Backend): void {
     if (backend.links.size > 0 || backend.isLingering) return;
     if (this.#withdrawn.delete(backend)) this.#dependencies.onChange();
@@ -329,8 +345,10 @@ export class BackendPool {
     timer.cancel();
     const close = () => {
       connection?.destroy();
+      const wasEndless = backend.endless.delete(link);
       backend.links.delete(link);
       if (backend.idle.includes(link)) backend.idle.splice(backend.idle.indexOf(link), 1);
+      if (!wasEndless && this.#isDispensable(backend)) this.#dependencies.onChange();
       this.#forgetIfDrained(backend);
     };
     if (!connection || (backend.isWithdrawn && !user.only) || user.isCancelled())
@@ -343,12 +361,17 @@ export class BackendPool {
       link.user = undefined;
       connection.handler = idleHandler;
       if (!isReusable || backend.isWithdrawn || (detour && !backend.isUnreachable)) return close();
+      if (backend.endless.size > 0) backend.endless.delete(link);
       connection.resume();
       link.idleSinceMs = clock.now();
       backend.idle.push(link);
       backend.idleTimer ??= clock.setTimer(idleMs, () => this.#closeIdle(backend));
     };
-    link.upstream = { connection, instance: backend, release };
+    const noteEndless = () => {
+      backend.endless.add(link);
+      if (this.#isDispensable(backend)) this.#dependencies.onChange();
+    };
+    link.upstream = { connection, instance: backend, release, noteEndless };
     return link.upstream;
   }
 

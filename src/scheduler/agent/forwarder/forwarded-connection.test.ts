@@ -84,6 +84,30 @@ describe.each(allWays)("through a %s", (way) => {
     expect(await reply).toBe("a");
   });
 
+  test("while clients wait for its successor, a drain waits only for responses that will end", async () => {
+    const door = await open();
+    let finish = () => {};
+    const { server } = await door.add("a", (request, reply) => {
+      reply.writeHead(200, { "Content-Type": "text/event-stream" }).flushHeaders();
+      if (request.method === "POST") finish = () => reply.end();
+    });
+    server.on("upgrade", (_, socket) => {
+      socket.write("HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n");
+      socket.pipe(socket);
+    });
+    const webSocket = door.raw(handshake);
+    await readUntil(webSocket, /101/);
+    (await door.start()).on("error", () => {});
+    const finite = await door.start({ method: "POST" });
+    door.set("starting", undefined);
+    door.set("a", 1, { state: "draining", waitMs: 30_000 });
+    expect(door.report?.busy).toEqual(["a"]);
+    finish();
+    await text(finite);
+    await vi.waitFor(() => expect(door.report?.busy).toEqual([]), patience);
+    expect(await text(webSocket.end("still open"))).toBe("still open");
+  });
+
   test("a body skips an instance that refuses, and survives an offer of h2c", async () => {
     const door = await open();
     (await door.add("a")).server.close();

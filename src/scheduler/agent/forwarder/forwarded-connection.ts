@@ -25,7 +25,13 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { BackendPool, ConnectOptions, InstanceRef, Upstream } from "./backend-pool.ts";
 import { HeldChunks } from "./held-chunks.ts";
 import { HeldResponse } from "./held-response.ts";
-import { type Head, isPersistent, MessageReader, safeMethods } from "./message-reader.ts";
+import {
+  type Head,
+  isEventStream,
+  isPersistent,
+  MessageReader,
+  safeMethods,
+} from "./message-reader.ts";
 import { causes, type Failure, failures } from "./request-failures.ts";
 import type { RequestTrace } from "./request-trace.ts";
 import {
@@ -358,6 +364,8 @@ export class ForwardedConnection {
     this.#responses.expectBody(length);
     this.#trace?.respond(status);
     upstream.instance.speaksHttp ||= !isUpgrade;
+    // Browsers reconnect both of these, whereas the events that answer a POST would be lost.
+    if (status === 101 || (method === "GET" && isEventStream(response))) upstream.noteEndless();
     const isDuplex = !this.#requests.isBetween && !Number.isFinite(length);
     if (site && !isUpgrade) upstream.instance.traits.note(response, keepsAlive, isDuplex);
     // A server that closes the connection unasked may serve no other client until then.

@@ -232,3 +232,9 @@ export function withHeader(head: Head, name: string, value: string): Head {
 export function isPersistent({ isHttp11, options }: Head): boolean {
   return !options?.has("close") && (isHttp11 || options?.has("keep-alive") === true);
 }
+
+/** Whether a response consists of server-sent events, and announces no end. */
+export function isEventStream(response: Head): boolean {
+  if (typeof response.length === "number") return false;
+  return /^text\/event-stream\b/i.test(headerOf(response, "content-type"));
+}

@@ -127,10 +127,11 @@ export class StableAddress {
     this.#sessions.setsCookies = this.#endpoints.size > generations.size;
     const waits = [...this.#endpoints.values()].map((it) => it.waitMs ?? 0);
     this.#pool.replacementWaitMs = Math.max(0, ...waits);
+    const isAwaited = this.#pool.replacementWaitMs > 0 && this.#endpoints.size === 1;
+    this.#pool.isSuccessorAwaited = isAwaited;
     if (record) {
       const { generation, state } = record;
       // The successor of a single instance starts only after its stop, so lingering would only delay it.
-      const isAwaited = record.waitMs !== undefined && this.#endpoints.size === 1;
       const lingers = this.#site && state === "draining" && !isAwaited;
       const target = state === "ready" ? this.#targetOf(record, "port") : undefined;
       this.#pool.set({ ...instance, generation }, target, lingers);
