@@ -26,6 +26,7 @@ import {
   decodeReply,
   encodeMessage,
   joinPath,
+  keepsOrderHeader,
 } from "./token-protocol.ts";
 
 type Method = Call["method"];
@@ -63,7 +64,11 @@ export class TokenClient implements Disposable {
       https: new PinnedHttps(one, pin),
     }));
     this.#current = this.#servers[0] as Server;
-    this.#headers = { authorization: `Bearer ${secret}`, "content-type": callType };
+    this.#headers = {
+      authorization: `Bearer ${secret}`,
+      "content-type": callType,
+      [keepsOrderHeader]: "true",
+    };
     this.#clock = clock;
   }
 

@@ -12,6 +12,8 @@ export const consolePath = "/deploy/v1/console/";
 /** A POST with a join token returns one line, whose result is the cluster's credentials. */
 export const joinPath = "/deploy/v1/join";
 export const callType = "application/gzip";
+/** Clients after 0.5.0 send this header. They keep an update order that portal.yaml does not name. */
+export const keepsOrderHeader = "portal-keeps-order";
 export const heartbeatMs = 5_000;
 
 const key = z.string().min(1).max(1024);

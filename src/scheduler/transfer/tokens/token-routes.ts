@@ -23,6 +23,7 @@ import {
   encodeMessage,
   heartbeatMs,
   joinPath,
+  keepsOrderHeader,
 } from "../../commands/tokens/token-protocol.ts";
 import { readWhy } from "../../commands/view/why-view.ts";
 import { check } from "../../shared/model/check.ts";
@@ -65,7 +66,8 @@ export async function tokenRoutes(server: FastifyInstance, dependencies: StoreDe
     queues.set(app, workerWrites);
     const party = partyOf(`${joins ? "join" : "deploy"} ${by}`, request.socket);
     const store = dependencies.store.onBehalfOf?.(party) ?? dependencies.store;
-    inFlight.set(request, { store, scope: new TokenScope(app), by, workerWrites });
+    const mayDropOrder = request.headers[keepsOrderHeader] === undefined;
+    inFlight.set(request, { store, scope: new TokenScope(app), by, workerWrites, mayDropOrder });
     finished(reply.raw, () => inFlight.delete(request));
   });
   server.post(callPath, async (request, reply) => {

@@ -11,7 +11,7 @@ import { commitAs } from "./write-rules.ts";
 
 const run = { command: ["run"] };
 
-function open() {
+function open(mayDropOrder = false) {
   const world = new PlanWorld();
   const site = { domains: ["api.test"] };
   world.worker({ name: "blog", processes: { api: { run, site, expose: { port: 8001 } } } });
@@ -21,6 +21,7 @@ function open() {
     scope: new TokenScope("shop"),
     by: "token",
     workerWrites: new SerialQueue(),
+    mayDropOrder,
   };
   const put = (record: WorkerRecord) =>
     commitAs(caller, [], [putJson(keys.worker(record.spec.name), record)]);
@@ -77,4 +78,19 @@ test("a command line of 0.4.0, which fills in `whenCutOff`, can scale a site", a
   const record = world.record("shop") as WorkerRecord;
   await put({ ...record, spec: { ...record.spec, count: 2, whenCutOff: "stop" } });
   expect(world.record("shop")?.spec).toEqual({ ...record.spec, count: 2 });
+});
+
+test("only a current client can make a single instance with kept data start first", async () => {
+  const artifact = { url: "https://code.test/shop.tgz", sha256: "0".repeat(64) };
+  const app = (order: "start-first" | "stop-first", count = 1) => ({
+    ...{ name: "shop", isolated: true, artifact, keep: ["data"], processes: {} },
+    ...{ count, update: { order } },
+  });
+  const [earlier, current] = [open(true), open(false)];
+  for (const { world } of [earlier, current]) world.worker(app("stop-first"));
+  await expect(earlier.deploy(app("start-first"))).rejects.toThrow("could lose writes");
+  await earlier.deploy(app("stop-first"));
+  await earlier.deploy(app("start-first", 2));
+  await current.deploy(app("start-first"));
+  expect(current.world.record("shop")?.spec.update.order).toBe("start-first");
 });

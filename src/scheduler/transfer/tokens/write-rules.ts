@@ -45,6 +45,7 @@ import {
   unchangedKey,
 } from "../../shared/store/store.ts";
 import { requireAppLimits } from "./app-limits.ts";
+import { refuseDroppedOrder } from "./compat/dropped-order.ts";
 import { appsLosingEvidence } from "./compat/unmarked-history.ts";
 import { markApps } from "./mark-apps.ts";
 import { type TokenScope, workerOfKey } from "./token-scope.ts";
@@ -56,6 +57,8 @@ export interface TokenCaller {
   readonly by: string;
   /** Orders the app's writes of workers, which would otherwise all pass its limits at once. */
   readonly workerWrites: SerialQueue;
+  /** Whether the client is 0.5.0 or earlier. See compat/dropped-order.ts. */
+  readonly mayDropOrder?: boolean;
 }
 
 const deletable = [prefixes.workers, prefixes.revisions, prefixes.results, prefixes.setbacks];
@@ -172,6 +175,7 @@ class CheckedTransaction {
     const spec = keepsSpec ? withoutAddedStop(record.spec, before.spec) : record.spec;
     const isNewSpec = !before || needsGeneration(spec, before.spec);
     requireOwnSpec(spec, before?.spec);
+    if (this.#caller.mayDropOrder) refuseDroppedOrder(spec, before?.spec);
     const steps = isNewSpec ? [1] : [0, 1];
     if (before && !steps.includes(generation - before.generation)) return false;
     // A reused number would let the planner roll back to a revision that was not checked.
