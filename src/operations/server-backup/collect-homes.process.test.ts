@@ -25,12 +25,13 @@ function startSite() {
   const home = newHomePath(files.agentFolder, app);
   const author = { ...world.author, store: world.store.client() };
   const common = { host: new MemoryHost(), giveToApp: async () => {} };
+  const announced: string[] = [];
   const restore = () =>
     restoreData(
       { agent: "one", identity: "one", cluster: "c", files, worker: app },
       {
         ...{ ...common, author, repository: site.open() },
-        confirm: async () => {},
+        confirm: async (_, warnings) => void announced.push(...warnings),
         async stop(names) {
           for (const name of names) await stopWorker(author, name, true);
           world.settle();
@@ -44,7 +45,7 @@ function startSite() {
   world.worker({ name: app });
   world.settle();
   const read = (path = ".app/flows") => readFileSync(join(home, path), "utf8");
-  return { ...site, home, restore, placeAll, read };
+  return { ...site, home, restore, placeAll, read, announced };
 }
 
 describe.skipIf(!hasBackupPrograms)("a home directory", () => {
@@ -64,7 +65,7 @@ describe.skipIf(!hasBackupPrograms)("a home directory", () => {
   });
 
   test("is exchanged together with the kept data, and an undo brings both back", async () => {
-    const { home, files, keep, backUp, restore, placeAll, read } = startSite();
+    const { home, files, keep, backUp, restore, placeAll, read, announced } = startSite();
     await keep(app, { "data/a": "saved" });
     await backUp();
     const both = () => [read(), readFileSync(join(files.kept, app, "data/a"), "utf8")];
@@ -76,6 +77,7 @@ describe.skipIf(!hasBackupPrograms)("a home directory", () => {
     expect([...both(), ...readdirSync(home)]).toEqual(["newer", "newer", ".app", ".cache", ".npm"]);
     await restore();
     expect(both()).toEqual(["saved", "saved"]);
+    expect(announced).toEqual([`the home directory of ${app} is replaced too`]);
   });
 
   test("is saved without the store, and reaches an empty server", async () => {

@@ -176,7 +176,9 @@ async function planRestore(
     ...staying.map((path) => `the backup does not have ${path}, which stays as it is`),
     ...lost.map((path) => `neither the backup nor this server has ${path}, which starts anew`),
   ];
-  if (!homesIn(snapshot).includes(worker) && all.some((it) => homesIn(it).includes(worker)))
+  if (homesIn(snapshot).includes(worker))
+    warnings.push(`the home directory of ${worker} is replaced too`);
+  else if (all.some((it) => homesIn(it).includes(worker)))
     warnings.push("the backup does not have the home directory, which stays as it is");
   if (kept.missing.length > 0)
     warnings.push(
