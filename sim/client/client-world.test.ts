@@ -7,6 +7,8 @@ import { lastTestedSeed } from "../tested-seeds.ts";
 import { runClientSeed } from "./client-world.ts";
 
 const maxSeeds = byLength({ short: 1, full: 10, long: lastTestedSeed.client });
+/** Most calls outlast the faults of a seed. With this one, dozens fail. */
+const seedWithFailures = 17;
 
 it.skipIf(isShort).each(isLong ? [1, 9] : [9])(
   "produces the same run each time for seed %i",
@@ -20,7 +22,8 @@ it.skipIf(isShort).each(isLong ? [1, 9] : [9])(
 
 it("keeps the client's rules while members crash and pause, and requests arrive late", async () => {
   const total: Record<string, number> = {};
-  for (let seed = 1; seed <= maxSeeds; seed++) {
+  const seeds = Array.from({ length: maxSeeds }, (_, at) => at + 1);
+  for (const seed of isShort ? seeds : [...seeds, seedWithFailures]) {
     const { violations, counts } = await runClientSeed(seed);
     expect(violations, `npm run sim -- --client --seed ${seed}`).toEqual([]);
     for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
