@@ -1,6 +1,6 @@
 // Keeps YAML from converting the values that portal.yaml and worker files pass to a program.
 
-import { type Document, isMap, isPair, type Node, visit } from "yaml";
+import { type Alias, type Document, isAlias, isMap, isPair, type Node, visit } from "yaml";
 
 /** Every scalar below one of these keys is text. */
 export const textKeys = /^(environment|command|arguments|labels|artifact)$/;
@@ -18,12 +18,17 @@ export function preserveScalarText(document: Document): void {
     isPair(node) &&
     !(isMap(node.value) && isProcessName(path, at)) &&
     (textKeys.test(String(node.key)) || (String(node.key) === "run" && !isMap(node.value)));
+  const targets = targetsOfAliases(document);
   let copiedNodes = 0;
   visit(document, {
     // The anchor may also be used where a number is needed, so the alias is replaced with a copy.
     Alias(_, alias, above) {
-      const copy = above.some(isOfTexts) && (alias.resolve(document)?.clone() as Node | undefined);
-      if (!copy) return undefined;
+      const target = above.some(isOfTexts) && targets.get(alias);
+      if (!target) return undefined;
+      const copy = target.clone() as Node;
+      const originals = aliasesIn(target);
+      for (const [at, inner] of aliasesIn(copy).entries())
+        targets.set(inner, targets.get(originals[at] as Alias));
       visit(copy, {
         Node(_, node) {
           delete node.anchor;
@@ -44,6 +49,24 @@ export function preserveScalarText(document: Document): void {
       }
     },
   });
+}
+
+/** `Alias.resolve` searches the whole document each time, which takes quadratic time as it grows. */
+function targetsOfAliases(document: Document): Map<Alias, Node | undefined> {
+  const [anchors, targets] = [new Map<string, Node>(), new Map<Alias, Node | undefined>()];
+  visit(document, {
+    Node(_, node) {
+      if (isAlias(node)) targets.set(node, anchors.get(node.source));
+      else if (node.anchor) anchors.set(node.anchor, node);
+    },
+  });
+  return targets;
+}
+
+function aliasesIn(node: Node): Alias[] {
+  const aliases: Alias[] = [];
+  visit(node, { Alias: (_, alias) => void aliases.push(alias) });
+  return aliases;
 }
 
 /** Reports whether the pair `path[at]` is an entry of the field `processes`, and so not a field. */
