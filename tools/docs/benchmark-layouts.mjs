@@ -40,7 +40,6 @@ const page = {
       ["`h2load`: puts, 100 clients", "single-key", "Single key: Put, 100 × 1"],
     ],
   },
-  "client-calls": { heading: "Call", section: "client-calls", peer: "ioredis", figures: speed },
   embedded: {
     heading: "Call",
     section: "embedded",
