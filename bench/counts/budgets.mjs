@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 
 const file = new URL("budgets.json", import.meta.url);
-/** V8 reports the heap's growth in pages, each of which is almost this much for each of 100 requests. */
+/** V8 reports the heap's growth in pages of 256 KiB, and a workload can have as few as 100 requests. */
 const byteTolerance = 3_000;
 /** A request that arrives in the same turn of the event loop as the last reply saves a read of the clock. */
 const callTolerance = 3;

@@ -26,7 +26,7 @@ const workloads = {
 /** Nothing connects to this. It determines the member's ID, and so the length of each entry. */
 const advertisedUrl = "http://127.0.0.1:2380";
 
-/** The young generation holds all that a workload allocates, so the heap grows by exactly that. */
+/** The young generation holds all that a workload allocates, so no collection distorts the count of bytes. */
 const execArgv = [
   `--import=${new URL("counter.mjs", import.meta.url)}`,
   ...["--expose-gc", "--min-semi-space-size=128", "--max-semi-space-size=128"],

@@ -2,8 +2,8 @@
 //
 // V8 rebuilds the table of such a Map every few dozen changes, in the generation of the previous table, and
 // leaves the entries in that one. Once a table has reached the old generation, all its successors are
-// therefore garbage there, and keep their entries alive through every minor collection. That cost the client
-// a quarter of its CPU time. A copy starts in the young generation again, so these classes make one regularly.
+// therefore garbage there, and keep their entries alive through every minor collection. In a busy client, that
+// takes a quarter of the CPU time. A copy starts in the young generation again, so these classes make one regularly.
 
 /** A copy is made after this many deletions, and four more for each entry, which bounds its cost. */
 const minDeletions = 256;

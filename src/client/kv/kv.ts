@@ -99,7 +99,7 @@ export class Kv {
 
   /** Writes a key. With `ttlMs`, the key expires. */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
-    // A forgotten `await` must fail like any other value that is not bytes.
+    // A forgotten `await` must fail like any other value that is not bytes. `toBytes` throws that error.
     if (value instanceof Promise) return new Promise(() => toBytes(value));
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
     return this.putRevised(key, value, withoutIndex(options, arguments[3]));
@@ -291,7 +291,7 @@ export class Kv {
     return headerOf(response);
   }
 
-  /** This is the most frequent call, so it builds no `RangeResult` and no further promises. */
+  /** This is the most frequent call, so it builds no `RangeResult` and is not an async function. */
   #get(key: Bytes, options: ReadOptions, followsChecks: boolean): Promise<KeyValue | undefined> {
     try {
       const request = rangeRequest(this.#keyspace.range(toWireRange(key)), options);
