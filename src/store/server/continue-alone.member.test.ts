@@ -87,6 +87,7 @@ test("a survivor continues above the revisions of the lost members, which exit w
   const { member } = await survivor.client.cluster.memberAdd([`${urls[3]}`], { learner: true });
   const joined = await start(3, [0, 3], "existing");
   await survivor.client.cluster.memberPromote(member.id);
+  await expect.poll(async () => (await joined.client.maintenance.status()).isLearner).toBe(false);
   await survivor.stop();
   survivor = await start(0, [0], "existing", "copy");
   expect((await survivor.client.cluster.memberList()).members).toHaveLength(2);

@@ -82,6 +82,8 @@ test("three members bootstrap a cluster, and a fourth joins and is removed", asy
     expect((await own.get("a", { serializable: true }))?.value.toString()).toBe("1");
     const promoted = await client.cluster.memberPromote(member.id);
     expect(promoted.members.every((one) => !one.isLearner)).toBe(true);
+    // As in etcd, the reply does not wait until the learner has applied its own promotion.
+    await expect.poll(async () => (await own.maintenance.status()).isLearner).toBe(false);
     await own.put("b", "2");
     const removed = late.failure.catch((error: unknown) => error);
     await client.cluster.memberRemove(member.id);
