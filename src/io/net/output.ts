@@ -9,20 +9,30 @@ import type { Clock } from "../time/clock.ts";
 import type { Connection } from "./network.ts";
 
 const outputBufferBytes = 64 << 10;
-const maxSpareBuffers = 64;
+const smallBufferBytes = 4 << 10;
+/** Limits the spare buffers of each of the two sizes. */
+const maxSpareBytes = 4 << 20;
 const emptyBuffer = Buffer.alloc(0);
 
-/** The state that the outputs of many connections share: the clock and a pool of spare buffers. */
+/**
+ * The state that the outputs of many connections share: the clock and a pool of spare buffers.
+ *
+ * One commit can answer hundreds of connections, which then all hold a buffer. If each took a full-sized
+ * one, they would exhaust the pool, and every further reply would leave 64 KiB of garbage.
+ */
 export class OutputHost {
   readonly clock: Clock;
-  readonly #spare: Buffer[] = [];
+  readonly #spareSmall: Buffer[] = [];
+  readonly #spareLarge: Buffer[] = [];
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
-  acquireBuffer(): Buffer {
-    return this.#spare.pop() ?? Buffer.allocUnsafeSlow(outputBufferBytes);
+  acquireBuffer(minBytes = outputBufferBytes): Buffer {
+    const size =
+      minBytes <= smallBufferBytes ? smallBufferBytes : Math.max(minBytes, outputBufferBytes);
+    return this.#sparesOf(size)?.pop() ?? Buffer.allocUnsafeSlow(size);
   }
 
   /**
@@ -30,9 +40,13 @@ export class OutputHost {
    * or the pool is full.
    */
   releaseBuffer(buffer: Buffer): void {
-    if (buffer.length === outputBufferBytes && this.#spare.length < maxSpareBuffers) {
-      this.#spare.push(buffer);
-    }
+    const spares = this.#sparesOf(buffer.length);
+    if (spares && spares.length * buffer.length < maxSpareBytes) spares.push(buffer);
+  }
+
+  #sparesOf(size: number): Buffer[] | undefined {
+    if (size === smallBufferBytes) return this.#spareSmall;
+    return size === outputBufferBytes ? this.#spareLarge : undefined;
   }
 }
 
@@ -88,17 +102,10 @@ export class Output {
   }
 
   #ensureCapacity(bytes: number): void {
-    if (this.length > 0 && this.#inFlight === undefined) this.flush();
+    if (this.length > 0 && this.length + bytes > outputBufferBytes) this.flush();
     if (this.bytes.length - this.length >= bytes) return;
-    if (this.length === 0 && bytes <= outputBufferBytes) {
-      this.#host.releaseBuffer(this.bytes);
-      this.bytes = this.#host.acquireBuffer();
-      return;
-    }
-    const grown = Buffer.allocUnsafeSlow(
-      Math.max(this.bytes.length * 2, this.length + bytes, outputBufferBytes),
-    );
-    this.bytes.copy(grown, 0, 0, this.length);
+    const grown = this.#host.acquireBuffer(Math.max(this.bytes.length * 2, this.length + bytes));
+    if (this.length > 0) this.bytes.copy(grown, 0, 0, this.length);
     this.#host.releaseBuffer(this.bytes);
     this.bytes = grown;
   }
