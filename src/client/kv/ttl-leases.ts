@@ -84,7 +84,9 @@ export class TtlLeases {
   /** The leases to check, oldest first. Those that do not fit are left to expire. */
   readonly #granted = new BoundedQueue<Grant>(sweep.maxLeases);
   readonly #firstKeys = new Set<string>();
-  readonly #randomBits = new BigUint64Array(1);
+  /** One call of the generator costs a tenth of a write, so it fills many IDs at once. */
+  readonly #randomIds = new BigUint64Array(64);
+  #chosenIds = 0;
   #grants = 0;
 
   constructor(caller: Caller, renew?: Renew) {
@@ -259,8 +261,9 @@ export class TtlLeases {
       return (singleUse.mark << 32n) + BigInt(Math.floor(random() * 2 ** 32));
     if (kind === "new" || !transport.keepsOrder?.()) return 0n;
     // The client's `random` could share its seed with another process.
-    const bits = nodeCrypto().randomFillSync(this.#randomBits)[0] as bigint;
-    return (bits >> 2n) + 1n;
+    const at = this.#chosenIds++ % this.#randomIds.length;
+    if (at === 0) nodeCrypto().randomFillSync(this.#randomIds);
+    return ((this.#randomIds[at] as bigint) >> 2n) + 1n;
   }
 
   /** The monotonic clock stops while the machine is suspended, and the wall clock can be set back. */
