@@ -3,6 +3,7 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
@@ -46,6 +47,14 @@ test("the echo server returns each line, and both programs report errors in one 
     const [line] = await once(createInterface({ input: server.stdout }), "line");
     port = String(line).replace("echo server on 127.0.0.1:", "");
     expect(await run("client", port, "hello\ngrüße\n")).toBe("hello\ngrüße\n");
+    for (const text of ["", "hi\n", "grüße\r\nno newline", "line\n".repeat(100_000)]) {
+      const replies = await connect(Number(port), "127.0.0.1").end(text).toArray();
+      expect(Buffer.concat(replies).toString()).toBe(text);
+    }
+    const terminal = connect(Number(port), "127.0.0.1");
+    terminal.write("\n");
+    expect(String(await once(terminal, "data"))).toBe("\n");
+    terminal.resetAndDestroy();
     expect(await run("client", port, "x".repeat(2 ** 20 + 1))).toMatch(
       /^Cannot send a frame to .*: the payload has 1048577 bytes, but at most 1048576 are allowed.*\n$/,
     );
