@@ -136,7 +136,7 @@ export class Portal implements AsyncDisposable {
     const memory = options.memory === true;
     const start = () =>
       startServer(config, options.log ?? silentLogger, { memory, embedded: true, texts }).catch(
-        (error: unknown) => Promise.reject(withReason(error)),
+        (error: unknown) => Promise.reject(withReason(withPermissionRemedy(error, config.dataDir))),
       );
     if (memory) return new Portal(await start());
     let portal: Portal | undefined;
@@ -180,4 +180,12 @@ function refuseWebPages(texts: Map<FlagName, string>): void {
 /** Gives a failed start a `reason`, unless its class already identifies it. */
 function withReason(error: unknown): unknown {
   return (error as Error | undefined)?.constructor === StatusError ? toPortalError(error) : error;
+}
+
+/** Explains that Node refuses to sync files. A refusal that a flag can lift names its `permission`. */
+function withPermissionRemedy(error: unknown, dataDir: string): unknown {
+  const { code, permission, message } = (error ?? {}) as Record<string, unknown>;
+  if (code !== "ERR_ACCESS_DENIED" || permission) return error;
+  const text = `Cannot open ${dataDir}: ${message} Run Node without its permission model, connect to a separate \`portal server\`, or pass memory: true.`;
+  return Object.assign(new Error(text, { cause: error }), { code });
 }
