@@ -127,6 +127,52 @@ test("the package has every file that its pages link to, except the source that 
   expect(links.filter(({ to }) => !existsSync(join(installed, to)))).toEqual([]);
 });
 
+test("the CycloneDX list names every bundled and installed package once, and no development tool", () => {
+  const read = (path: string) => readFileSync(join(installed, path), "utf8");
+  const { metadata, components } = JSON.parse(read("dist/sbom.cdx.json"));
+  const listed: { name: string; purl: string }[] = components;
+  const [names, purls] = [listed.map(({ name }) => name), listed.map(({ purl }) => purl)];
+  expect(metadata.component.purl).toBe(`pkg:npm/portal-kv@${manifest.version}`);
+  expect(new Set(purls).size).toBe(purls.length);
+  const direct = { ...manifest.dependencies, ...manifest.optionalDependencies };
+  for (const [name, version] of Object.entries(direct))
+    expect(purls).toContain(`pkg:npm/${name.replace("@", "%40")}@${version}`);
+
+  for (const [, name = "", version] of read("dist/THIRD-PARTY-LICENSES").matchAll(
+    /^==== (\S+) (\S+)/gm,
+  ))
+    expect(purls).toContain(`pkg:npm/${name.replace("@", "%40")}@${version}`);
+  // These stand for the command, the dashboard and the indirect dependencies.
+  expect(names).toEqual(expect.arrayContaining(["fastify", "preact", "find-my-way", "dns-packet"]));
+  expect(names).not.toContain("vitest");
+});
+
+test("under Node's permission model, a member serves from memory and explains why it cannot use a disk", async () => {
+  const program = write(
+    "permission.mjs",
+    `import { Client, Portal } from "portal-kv";
+    const portal = await Portal.start({ memory: true });
+    const client = new Client({ endpoints: portal.endpoints });
+    await client.put("greeting", "hello");
+    console.log((await client.get("greeting")).text);
+    await client.close();
+    await portal.close();
+    await Portal.start({ dataDir: "restricted" }).then(
+      (started) => started.close(),
+      (error) => console.log(error.code, error.message),
+    );`,
+  );
+  const has = (flag: string) => process.allowedNodeEnvironmentFlags.has(flag);
+  const flags = [
+    has("--permission") ? "--permission" : "--experimental-permission",
+    ...["--allow-net"].filter(has),
+    ...["--allow-fs-read=*", "--allow-fs-write=*", "--no-warnings"],
+  ];
+  expect(await run(process.execPath, ...flags, program)).toMatch(
+    /^hello\nERR_ACCESS_DENIED Cannot open restricted: .*permission model.*memory: true/,
+  );
+});
+
 test("the README's programs embed the store and watch a typed value from a second process", async () => {
   const server = await startPortal();
   onTestFinished(() => server.stop());

@@ -17,6 +17,8 @@ import {
 } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { executableBill } from "./build/bill-of-materials.mjs";
+import { licensesOf } from "./build/licenses.mjs";
 import { ensureBuilt } from "./build.mjs";
 import { isWindows } from "./platform.mjs";
 import { fail, requireNode, root, say } from "./support.mjs";
@@ -31,7 +33,7 @@ const { manPage } = await import("./package/man-page.mjs");
 
 say(`building the executable with Node ${process.versions.node} ...`);
 const portal = place(isWindows ? "bin/portal.exe" : "bin/portal");
-const licenses = await writeExecutable(portal);
+const packages = await writeExecutable(portal);
 // On Windows, only administrators may create symbolic links, and FAT has no hard links.
 if (isWindows) copyFileSync(portal, place("bin/etcd.exe"));
 else symlinkSync("portal", place("bin/etcd"));
@@ -41,7 +43,8 @@ const files = {
   "share/bash-completion/completions/portal": completion("bash"),
   "share/zsh/site-functions/_portal": completion("zsh"),
   "share/doc/portal/LICENSE": readFileSync(join(root, "LICENSE")),
-  "share/doc/portal/THIRD-PARTY-LICENSES": `${licenses}\n\n${nodeLicense()}`,
+  "share/doc/portal/THIRD-PARTY-LICENSES": `${licensesOf(packages)}\n\n${nodeLicense()}`,
+  "share/doc/portal/sbom.cdx.json": executableBill(packages),
 };
 for (const [name, content] of Object.entries(files)) writeFileSync(place(name), content);
 say(`${relative(".", portal)} is ready, ${Math.round(statSync(portal).size / 1e6)} MB`);

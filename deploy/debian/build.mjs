@@ -55,6 +55,7 @@ const files = {
     "share/bash-completion/completions/portal",
   ),
   "usr/share/zsh/vendor-completions/_portal": packaged("share/zsh/site-functions/_portal"),
+  "usr/share/doc/portal/sbom.cdx.json": packaged("share/doc/portal/sbom.cdx.json"),
   "usr/share/doc/portal/copyright": ["LICENSE", "THIRD-PARTY-LICENSES"]
     .map((name) => packaged(`share/doc/portal/${name}`))
     .join("\n"),

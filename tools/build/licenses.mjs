@@ -1,4 +1,4 @@
-// Collects the licences of bundled packages, which must be distributed with their code.
+// Finds the bundled packages and collects their licences, which must be distributed with their code.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,17 +6,19 @@ import { withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
 import { packageOwners } from "../tidy/layers.mjs";
 
-/**
- * Returns the combined licence text of the dashboard's packages and the packages that contain
- * `files`.
- */
-export function licensesOf(files) {
+/** Returns the combined licence text of the packages in `folders`. */
+export function licensesOf(folders) {
+  return folders.map(licenseOf).sort().join("\n\n");
+}
+
+/** Returns the folders of the dashboard's packages and of the packages that contain `files`. */
+export function bundledPackages(files) {
   const folderOf = (file) => /^[^\0]*\/node_modules\/(@[^/]+\/)?[^/.][^/]*/.exec(file)?.[0] ?? [];
   const folders = new Set([
     ...files.map(withSlashes).flatMap(folderOf),
     ...dashboardPackages().map(withSlashes),
   ]);
-  return [...folders].map(licenseOf).sort().join("\n\n");
+  return [...folders];
 }
 
 /** Returns the folders of the packages that only the dashboard uses, and of their dependencies. */

@@ -4,6 +4,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { root } from "../support.mjs";
+import { packageBill } from "./bill-of-materials.mjs";
 import {
   bundleAlone,
   bundleLibrary,
@@ -16,7 +17,7 @@ import {
   provideRequire,
   threadPackages,
 } from "./bundles.mjs";
-import { licensesOf } from "./licenses.mjs";
+import { bundledPackages, licensesOf } from "./licenses.mjs";
 import { packageRules } from "./package-rules.mjs";
 
 const dist = join(root, "dist");
@@ -25,6 +26,10 @@ const library = await libraryOptions();
 const chunks = (
   await Promise.all([bundleLibrary(library), bundleLibraryAsCommonJs(library), bundleProgram()])
 ).flat();
+const packages = bundledPackages([
+  ...chunks.flatMap((chunk) => chunk.moduleIds),
+  ...threadPackages,
+]);
 const files = new Map([
   ...chunks.map(({ fileName, code }) => [fileName, code]),
   ...entries.map((entry) => [`${entry}.d.cts`, typesForCommonJs(entry)]),
@@ -35,10 +40,8 @@ const files = new Map([
   ["program/.npmignore", "/*\n!/*.cjs\n"],
   [provideRequire, readFileSync(join(root, "tools/build/provide-require.mjs"))],
   ["src/main.js", 'import "../program/launch.cjs";\n'],
-  [
-    "THIRD-PARTY-LICENSES",
-    licensesOf([...chunks.flatMap((chunk) => chunk.moduleIds), ...threadPackages]),
-  ],
+  ["THIRD-PARTY-LICENSES", licensesOf(packages)],
+  ["sbom.cdx.json", packageBill(packages)],
 ]);
 for (const [name, text] of files) {
   mkdirSync(dirname(join(dist, name)), { recursive: true });

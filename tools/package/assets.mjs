@@ -13,7 +13,7 @@ import {
   threadPackages,
   threads,
 } from "../build/bundles.mjs";
-import { licensesOf } from "../build/licenses.mjs";
+import { bundledPackages } from "../build/licenses.mjs";
 import { isWindows, withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
 
@@ -29,7 +29,7 @@ const withOwnInstallation = {
   resolveId: (name) => (/\/(installation|load-addon)\.ts$/.test(name) ? installation : null),
 };
 
-/** Resolves to the main script, a Map of the assets and the licences of the bundled packages. */
+/** Resolves to the main script, a Map of the assets and the folders of the bundled packages. */
 export async function gatherAssets() {
   const main = await bundleAlone("src/launch/from-executable.ts", undefined, [withOwnInstallation]);
   const input = ["src/main", ...agentPrograms].map((name) => `${name}.ts`);
@@ -50,7 +50,7 @@ export async function gatherAssets() {
     ...threadPackages,
     ...addons.map((name) => require.resolve(name)),
   ];
-  return { main: main.code, assets, licenses: licensesOf(sources) };
+  return { main: main.code, assets, packages: bundledPackages(sources) };
 }
 
 async function threadAsset(name) {

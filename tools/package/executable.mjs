@@ -10,10 +10,10 @@ import { gatherAssets } from "./assets.mjs";
 const fuse = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
 const isMac = process.platform === "darwin";
 
-/** Writes the executable and resolves to the licences of the bundled packages. */
+/** Writes the executable and resolves to the folders of the bundled packages. */
 export async function writeExecutable(path) {
   requireStaticNode();
-  const { main, assets, licenses } = await gatherAssets();
+  const { main, assets, packages } = await gatherAssets();
   const config = {
     main: "portal.cjs",
     output: "portal.blob",
@@ -45,7 +45,7 @@ export async function writeExecutable(path) {
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
-  return licenses;
+  return packages;
 }
 
 /**
