@@ -89,7 +89,7 @@ const promises: [...Statement, TestName, ...TestName[]][] = [
   ],
   [
     "docs/store/frameworks.md",
-    "a loaded session or its spread copy never undoes",
+    "never undoes the logout",
     "test/interop/adapters/session-tests.mjs > a late %s (%s) does not undo %s",
     "test/interop/adapters/session-tests.mjs > a listed session that is saved after a logout stays deleted",
   ],
