@@ -188,11 +188,11 @@ test("an entry of keep can state its type, which the other processes inherit", (
   const { spec } = parse(
     `keep: [a/, file: ./htpasswd, { directory: b.log }, c.db/]\n${web}  queue: work`,
   );
-  const keepTypes = { files: ["htpasswd"], directories: ["b.log", "c.db"] };
+  const keepTypes = { files: ["htpasswd"], directories: ["b.log"] };
   for (const it of [spec, ...processSpecs(spec)])
     expect(it).toMatchObject({ keep: ["a", "htpasswd", "b.log", "c.db"], keepTypes });
   // Earlier releases cannot read the field.
-  expect(parse(`keep: [uploads/, a.db]\n${web}`).spec).not.toHaveProperty("keepTypes");
+  expect(parse(`keep: [uploads/, a.db, cache.db/]\n${web}`).spec).not.toHaveProperty("keepTypes");
 });
 
 test.each([

@@ -1,16 +1,11 @@
 // Converts between the entries of `keep` in portal.yaml, which may state their type, and the fields
 // `keep` and `keepTypes` of a worker. A file that states no type produces no `keepTypes`, because
-// earlier releases cannot read that field.
+// earlier releases cannot read that field. They accept and ignore a trailing slash, so it states no type.
 
 import { z } from "zod";
 import { isRecord } from "../../../base/encoding/try-parse-json.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
-import {
-  isDeclaredFile,
-  isFileName,
-  type KeepTypes,
-  pathSchema,
-} from "../../shared/model/kept-data.ts";
+import { isDeclaredFile, type KeepTypes, pathSchema } from "../../shared/model/kept-data.ts";
 import type { Fields } from "../import/draft.ts";
 
 export const typedEntrySchema = z.union([
@@ -25,11 +20,8 @@ export function splitKeepEntries(entries: unknown): Fields {
   const keep = entries.map((entry: unknown, index) => {
     const refuse = (message: string) =>
       new ControlError("invalid", "", { fields: [{ field: `keep.${index}`, message }] });
-    // Only a name such as cache.db/ needs its slash, so other files stay readable by earlier releases.
-    const hasSlash =
-      typeof entry === "string" && /\/$/.test(entry) && isFileName(entry.slice(0, -1));
-    if (!isRecord(entry) && !hasSlash) return entry;
-    const typed = typedEntrySchema.safeParse(hasSlash ? { directory: entry } : entry).data;
+    if (!isRecord(entry)) return entry;
+    const typed = typedEntrySchema.safeParse(entry).data;
     if (!typed) throw refuse("must be a path, `{ file: PATH }` or `{ directory: PATH }`");
     const written = "file" in typed ? typed.file : typed.directory;
     const path = pathSchema.safeParse(written).data;
