@@ -100,11 +100,13 @@ describe.each(allWays)("through a %s", (way) => {
     (await door.start()).on("error", () => {});
     const finite = await door.start({ method: "POST" });
     door.set("starting", undefined);
-    door.set("a", 1, { state: "draining", waitMs: 30_000 });
+    door.set("a", 1, { state: "draining", waitMs: 30_000, hasShortDrain: true });
     expect(door.report?.busy).toEqual(["a"]);
     finish();
     await text(finite);
     await vi.waitFor(() => expect(door.report?.busy).toEqual([]), patience);
+    door.set("a", 1, { state: "draining", waitMs: 30_000 });
+    expect(door.report?.busy).toEqual(["a"]);
     expect(await text(webSocket.end("still open"))).toBe("still open");
   });
 

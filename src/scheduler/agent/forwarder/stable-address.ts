@@ -127,7 +127,7 @@ export class StableAddress {
     this.#sessions.setsCookies = this.#endpoints.size > generations.size;
     const waits = [...this.#endpoints.values()].map((it) => it.waitMs ?? 0);
     this.#pool.replacementWaitMs = Math.max(0, ...waits);
-    const isAwaited = this.#pool.replacementWaitMs > 0 && this.#endpoints.size === 1;
+    const isAwaited = newest?.hasShortDrain === true && this.#endpoints.size === 1;
     this.#pool.isSuccessorAwaited = isAwaited;
     if (record) {
       const { generation, state } = record;

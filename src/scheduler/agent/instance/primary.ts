@@ -6,6 +6,7 @@ import type { CommandOptions } from "../../../io/process/processes.ts";
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
 import { portNames } from "../../shared/model/ports.ts";
 import { restartRulesOf } from "../../shared/model/restart-policy.ts";
+import { isSoleWriter } from "../../shared/model/sole-writer.ts";
 import { restartPolicy, type WorkerSpec } from "../../shared/model/worker-spec.ts";
 import type { ProcessRules } from "../../shared/protocols/worker-messages.ts";
 
@@ -52,7 +53,8 @@ export function childPolicy(spec: WorkerSpec): ProcessRules["policy"] {
 export function reloadKeyOf(spec: WorkerSpec): string | undefined {
   const policy = restartPolicy(spec);
   if (!clusterOf(spec) || spec.kind !== "service" || policy === "never") return undefined;
-  if (isSoleWriter(spec)) return undefined;
+  // A reload would run a second process on the kept data. A stable address bridges the gap instead.
+  if (isSoleWriter(spec) && clusterOf(spec)?.processes === 1) return undefined;
   const { user, stdin, resources, logs, directory, artifact } = spec;
   const limits = [resources.cpuMax, resources.memoryBytesMax];
   // A release may be removed once the next one starts, while the old processes would still use it.
@@ -67,13 +69,6 @@ export function hasKeyOf(
   spec: WorkerSpec,
 ): boolean {
   return run?.reloadKey !== undefined && run.reloadKey === reloadKeyOf(spec);
-}
-
-/** A reload would run a second process on the kept data. A stable address bridges the gap instead. */
-function isSoleWriter(spec: WorkerSpec): boolean {
-  const { keep = [], count, update, site, expose } = spec;
-  const isSingle = count === 1 && clusterOf(spec)?.processes === 1;
-  return isSingle && keep.length > 0 && update.order === "stop-first" && Boolean(site || expose);
 }
 
 function clusterOf({ run }: WorkerSpec) {

@@ -46,3 +46,30 @@ test("asks clients to wait for a successor until it is ready or overdue, and ser
     expect(record().waitMs).toBeUndefined();
   }
 });
+
+const artifact = { sha256: "1".repeat(64) };
+const kept = { artifact, keep: ["data"] };
+
+test.each([
+  ["kept data", kept, 300_000, true],
+  ["kept data and its own drain time", { ...kept, stop: { drainMs: 60_000 } }, 300_000, undefined],
+  [
+    "kept data and start-first",
+    { ...kept, update: { order: "start-first" } },
+    undefined,
+    undefined,
+  ],
+  ["no kept data", { artifact }, 300_000, undefined],
+  ["no deployed code", {}, undefined, undefined],
+])("chooses the wait and the drain of a service with %s", (_, fields, waitMs, hasShortDrain) => {
+  const dependencies = { clock: new SteppedClock(), place: () => ({ host: "a" }), publish() {} };
+  const traffic = new InstanceTraffic(
+    { key: "key", fencingToken: 1, machine: "a" },
+    dependencies as unknown as InstanceTrafficDependencies,
+  );
+  const spec = { name: "web", run: { shell: "web" }, expose: { port: 80 }, ...fields };
+  const order = orderRecordSchema.parse({ worker: "web", slot: "0", generation: 1, spec });
+  traffic.update(order, undefined);
+  traffic.expectSuccessor(order);
+  expect(traffic.publication).toMatchObject({ record: { waitMs, hasShortDrain } });
+});

@@ -8,7 +8,7 @@
 // load balancers, which report nothing. `stop.drainMs` bounds the whole drain, because a dead
 // agent's report stays until its lease expires, and some connections never end.
 //
-// If another process is to follow in the same slot, the record also asks the listeners to let clients
+// If another process is to follow in the same slot, the record can also ask the listeners to let clients
 // wait for it. That request ends when the successor is ready or overdue, so that the clients of an
 // instance that stays down get their error as quickly as in any other outage.
 
@@ -24,6 +24,7 @@ import { keys } from "../../shared/model/keys.ts";
 import { instanceId } from "../../shared/model/names.ts";
 import { loopback, portNames, trafficPort } from "../../shared/model/ports.ts";
 import type { OrderRecord } from "../../shared/model/records.ts";
+import { isSoleWriter } from "../../shared/model/sole-writer.ts";
 import { recordOf } from "../../shared/store/record.ts";
 import type { Entry, StoreDependencies } from "../../shared/store/store.ts";
 import type { InstanceFacts } from "../instance/types.ts";
@@ -58,6 +59,14 @@ export interface InstanceTrafficDependencies extends StoreDependencies<"read"> {
   readonly onClose: () => void;
 }
 
+interface Gap {
+  readonly waitMs: number;
+  readonly hasShortDrain: boolean;
+  readonly timer: Timer;
+  /** The static files of the process that has stopped. */
+  readonly files: string | undefined;
+}
+
 const defaultDrainMs = 10_000;
 /** Limits how long clients wait for a successor, whatever `update.deadlineMs` says. */
 const maxWaitMs = 300_000;
@@ -76,9 +85,7 @@ export class InstanceTraffic {
   readonly #drains = new Set<AbortController>();
   #problem = "";
   /** Exists from the withdrawal of a process until its successor is ready or overdue. */
-  #gap:
-    | { readonly waitMs: number; readonly timer: Timer; readonly files?: string | undefined }
-    | undefined;
+  #gap: Gap | undefined;
 
   constructor(options: InstanceTrafficOptions, dependencies: InstanceTrafficDependencies) {
     this.fencingToken = options.fencingToken;
@@ -108,6 +115,7 @@ export class InstanceTraffic {
       site,
       isSuspect: isSuspect || undefined,
       waitMs: this.#gap?.waitMs,
+      hasShortDrain: this.#gap?.hasShortDrain || undefined,
       // The app would respond with 404 to the requests for static files that waited for it.
       files: this.#facts ? publicNameOf(order) : this.#gap?.files,
       filesAt: site?.static && door,
@@ -143,13 +151,17 @@ export class InstanceTraffic {
     this.#gap?.timer.cancel();
     this.#gap = undefined;
     if (!next?.spec.site && !next?.spec.expose) return;
+    // Only deployed code can have to stop first for its data, which is in `keep` or in an app's home.
+    const stopsFirst = [next, this.#order].some((it) => it?.spec.update.order === "stop-first");
+    if (!next.spec.artifact || !stopsFirst) return;
+    const hasShortDrain = isSoleWriter(next.spec) && this.#order?.spec.stop.drainMs === undefined;
     const waitMs = Math.min(next.spec.update.deadlineMs, maxWaitMs);
     const giveUp = () => {
       this.#gap = undefined;
       this.#dependencies.publish();
     };
     const timer = this.#dependencies.clock.setTimer(waitMs, giveUp, { unref: true });
-    this.#gap = { waitMs, timer, files };
+    this.#gap = { waitMs, hasShortDrain, timer, files };
   }
 
   /** Adds the host and the progress of a drain to an instance's facts. */

@@ -39,7 +39,7 @@ test.each([{ stop: true }, { restarts: 1 }, { generation: 2 }])(
     world.change("web", "0", change);
     await world.clock.advance(2_000);
     expect(world.json(endpoint)).toMatchObject({ state: "draining" });
-    expect(world.json(endpoint)?.waitMs).toBe(change.stop ? undefined : 300_000);
+    expect(world.json(endpoint)?.waitMs).toBeUndefined();
     expect(world.json(keys.state("one", "web", "0"))).toMatchObject({ phase: "stopping" });
     report(world.store.revision, [endpoint]);
     await world.clock.advance(2_000);
@@ -48,7 +48,6 @@ test.each([{ stop: true }, { restarts: 1 }, { generation: 2 }])(
     await world.clock.advance(1_000);
     expect(isAlive()).toBe(false);
     expect(world.json(endpoint)?.state).toBe(change.stop ? undefined : "ready");
-    expect(world.json(endpoint)?.waitMs).toBeUndefined();
     expect(running.lines.filter((line) => line.includes("stopping web/0"))).toHaveLength(1);
   },
 );

@@ -271,6 +271,14 @@ describe("the update order of an app with kept data", () => {
     expect((await send(1, settings)).isNew).toBe(false);
   });
 
+  test("a rollback restores the order of an app that has never kept data", async () => {
+    const { spec, send, world } = open();
+    await send(1, site);
+    await send(2, { ...site, update: stopFirst.update });
+    await rollBackWorker(world.author, "web");
+    expect(spec().update.order).toBe("start-first");
+  });
+
   test("a rollback keeps stop-first, unless that is the only change", async () => {
     const { spec, send, world } = open();
     await send(1, startFirst);

@@ -78,18 +78,23 @@ export async function rollBackWorker(
     }
     const secrets = target.spec.artifact ? restoredSecrets(record.spec, spec).join(", ") : "";
     const reason = `rolled back to ${target.generation}${secrets && ` with its secrets ${secrets}`}`;
-    return { spec: withSafeOrder(spec, record.spec), restored: target, reason };
+    return { spec: withSafeOrder(spec, record.spec, revisions), restored: target, reason };
   });
   return { ...changed, isRollback: true };
 }
 
 /**
- * Data outlives the code, so a single instance that stops first does not return to overlapping with
+ * Kept data outlives the code, so a single instance that stops first does not return to overlapping with
  * its successor. A rollback that would change nothing else does restore the earlier order.
  */
-function withSafeOrder(spec: WorkerSpec, current: WorkerSpec): WorkerSpec {
-  const mayHaveData = isApp(current) || current.keep?.length;
-  if (!mayHaveData || current.count !== 1 || current.update.order !== "stop-first") return spec;
+function withSafeOrder(
+  spec: WorkerSpec,
+  current: WorkerSpec,
+  revisions: readonly RevisionRecord[],
+): WorkerSpec {
+  // A path stays kept after it has left `keep`.
+  const hasData = revisions.some((it) => it.spec.keep?.length);
+  if (!hasData || current.count !== 1 || current.update.order !== "stop-first") return spec;
   const safe = withEdits(spec, [[["update", "order"], "stop-first"]]);
   return needsGeneration(safe, current) ? safe : spec;
 }

@@ -6,6 +6,7 @@ import { describeProcessEnd } from "../../shared/model/describe.ts";
 import { instanceId } from "../../shared/model/names.ts";
 import { stableAddress } from "../../shared/model/ports.ts";
 import { isApp } from "../../shared/model/processes.ts";
+import { isSoleWriter } from "../../shared/model/sole-writer.ts";
 import type { Allocation } from "../state/cluster-state.ts";
 import { findOutage } from "./addresses.ts";
 import { describeExit } from "./exits.ts";
@@ -120,15 +121,13 @@ function crashLoop({ fresh, record, worker }: ReplicaSet): string | undefined {
 }
 
 /**
- * The clients of a single `stop-first` instance wait through every restart, so its first exit fails
- * the generation. A rollback keeps its restarts, because the failed release may have left a lock behind.
+ * The clients of a single `stop-first` instance with kept data wait through every restart, so its
+ * first exit fails the generation. A rollback keeps its restarts, because the failed release may have
+ * left a lock behind.
  */
 function exitWhileClientsWait(replicaSet: ReplicaSet): string | undefined {
   const { fresh, record, spec, worker } = replicaSet;
-  const { order, rollBack } = spec.update;
-  const hasWaitingClients =
-    spec.count === 1 && order === "stop-first" && (spec.site || spec.expose);
-  if (!hasWaitingClients || !rollBack || goodGenerationOf(replicaSet) === undefined)
+  if (!isSoleWriter(spec) || !spec.update.rollBack || goodGenerationOf(replicaSet) === undefined)
     return undefined;
   if (worker.deployment?.value.takesBack !== undefined) return undefined;
   const exited = fresh.find(({ state }) => {

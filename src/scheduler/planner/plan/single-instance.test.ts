@@ -57,7 +57,9 @@ test("an update that asks for start-first overlaps with a stop-first instance", 
   expect(world.placed).toEqual(["web/0@a:1", "web/1@a:2"]);
 });
 
-const site = { ...stopFirst, site: {}, expose: { port: 8080 } };
+const artifact = { url: "https://code.test/web.tgz", sha256: "0".repeat(64) };
+const kept = { ...stopFirst, artifact, keep: ["data"] };
+const site = { ...kept, site: {}, expose: { port: 8080 } };
 
 /** Reports that the only instance has exited for the first time, and returns the resulting generation. */
 function exitOnce(world: PlanWorld) {
@@ -86,7 +88,8 @@ test("a release for which clients are waiting is rolled back at its first exit",
 });
 
 test.each<[string, TestSpec]>([
-  ["has no stable address", stopFirst],
+  ["has no stable address", kept],
+  ["keeps no data", { ...site, keep: [] }],
   ["has a second instance", { ...site, count: 2 }],
   ["is not rolled back", { ...site, update: { order: "stop-first", rollBack: false } }],
 ])("a release that %s is restarted after its first exit", (_, spec) => {

@@ -16,6 +16,8 @@ export const endpointRecordSchema = z.object({
   isSuspect: z.boolean().optional(),
   /** Present while the process is being replaced. A client may wait this long for its successor. */
   waitMs: z.number().optional(),
+  /** Whether the drain of a single instance waits only for the responses that will end. */
+  hasShortDrain: z.boolean().optional(),
   /** Agents with the same value reach the instance over loopback, and all others at `host`. */
   machine: z.string(),
   host: z.string(),
