@@ -23,9 +23,9 @@ export function chooseOrders(
   spec: WorkerSpec,
   request: CreateRequest,
   { current, hadKeptData }: OrderHistory,
-): { spec: WorkerSpec; notes: string[] } {
+): { spec: WorkerSpec; orderNotes?: string[]; hasChosenOrder?: boolean } {
   const notes: string[] = [];
-  if (!isApp(spec) || !(spec.keep?.length || hadKeptData)) return { spec, notes };
+  if (!isApp(spec) || !(spec.keep?.length || hadKeptData)) return { spec };
   const deployed = current && !isPlaceholder(current) ? [current, ...processSpecs(current)] : [];
   let chosen = spec;
   for (const worker of [spec, ...processSpecs(spec)]) {
@@ -51,5 +51,5 @@ export function chooseOrders(
         `${name} keeps data, so each update stops it before it starts again (stop-first), and requests wait meanwhile. If two of its processes can share the data, write \`update: { order: start-first }\` in the process's settings.`,
       );
   }
-  return { spec: chosen, notes };
+  return { spec: chosen, orderNotes: notes, ...(chosen !== spec && { hasChosenOrder: true }) };
 }

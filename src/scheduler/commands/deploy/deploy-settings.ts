@@ -142,18 +142,18 @@ function replaceSettings(
   refuseSecretsAsVariables({ ...complete, name }, Object.keys(complete.secrets));
   const requested = specOfRequest(check(createRequestSchema, complete, "The worker"), name);
   const { whenCutOff: _, ...others } = requested;
-  const { spec, notes: orderNotes } = chooseOrders(
+  const { spec, ...choice } = chooseOrders(
     withCount(hasShownRunOn(request, current ?? others) ? others : requested, current),
     request,
     { current, hadKeptData: revisions.some((it) => it.spec.keep?.length) },
   );
-  if (!current) return { spec, orderNotes };
+  if (!current) return { spec, ...choice };
   const hasToken = current.isolated || latestDeploy(revisions, current).spec.isolated;
   const grants = hasToken ? omittedGrants(spec, current, defaults) : [];
   const names = grants.map(([path]) => path.join(".")).join(", ");
   return {
     spec: withStoredStop(check(workerSpecSchema, withEdits(spec, grants), "The worker"), current),
-    orderNotes,
+    ...choice,
     note: names && `Keeping the settings that an operator has granted: ${names}.`,
     ...(artifact.sha256 === current.artifact?.sha256 && { reason: redeployed }),
   };

@@ -105,7 +105,7 @@ export async function deploy(
   };
   const changed = history.found
     ? await change(uploader, name, undefined, decide, history.found)
-    : await createWorker(uploader, plan.spec);
+    : await createWorker(uploader, plan.spec, false, plan);
   if (plan.note && changed.isNew) observer.note(plan.note);
   await observer.onCommit(changed, summaryOf(changed, artifact, stored));
   for (const line of plan.orderNotes ?? []) observer.note(line);

@@ -77,6 +77,8 @@ export interface Next {
   readonly restored?: RevisionRecord | undefined;
   /** The secrets that the user has set, even to their present values. They are no longer reverted. */
   readonly givenSecrets?: readonly string[];
+  /** See `RevisionRecord.hasChosenOrder`. */
+  readonly hasChosenOrder?: boolean;
 }
 
 export interface ReplaceOptions {
@@ -100,6 +102,7 @@ export async function createWorker(
   author: Author,
   requested: RequestedSpec,
   stopped = false,
+  { hasChosenOrder }: Pick<Next, "hasChosenOrder"> = {},
 ): Promise<Changed> {
   const spec = confined(author, withCount(requested));
   const { name } = spec;
@@ -135,7 +138,11 @@ export async function createWorker(
     await checkAddressIsFree(author.store, record);
     const commit = await author.store.commit(
       [{ missing: key }, ...pin.conditions],
-      [putWorker(record), putRevision(record, "created", source?.commit), ...pin.changes],
+      [
+        putWorker(record),
+        putRevision(record, "created", source?.commit, hasChosenOrder),
+        ...pin.changes,
+      ],
     );
     if (!commit.committed) continue;
     await publishChange(author, name, `created: ${describeCount(spec.count)}`);
@@ -300,7 +307,7 @@ export async function change(
     if (startsGeneration) {
       const label =
         (restored ?? source)?.commit ?? (await inheritedCommit(author.store, before, spec));
-      changes.push(putRevision(record, reason, label));
+      changes.push(putRevision(record, reason, label, next.hasChosenOrder));
     }
     if (startsGeneration && generation > generationsKept) {
       changes.push({ delete: keys.revision(name, generation - generationsKept) });
@@ -403,7 +410,12 @@ export function putWorker(record: WorkerRecord): Change {
   throw new ControlError("invalid", `The specification of "${name}" is too large: ${excess}`);
 }
 
-function putRevision(record: WorkerRecord, reason: string, commit: GitCommit | undefined): Change {
+function putRevision(
+  record: WorkerRecord,
+  reason: string,
+  commit: GitCommit | undefined,
+  hasChosenOrder: boolean | undefined,
+): Change {
   const { spec, generation, changedAt: at, changedBy: by, restores } = record;
   return putJson(keys.revision(spec.name, generation), {
     spec,
@@ -412,6 +424,7 @@ function putRevision(record: WorkerRecord, reason: string, commit: GitCommit | u
     by,
     reason,
     commit,
+    hasChosenOrder,
     restores,
     hasSharedCode: record.hasSharedCode,
   });

@@ -85,6 +85,8 @@ export const revisionRecordSchema = z.object({
   reason: z.string(),
   commit: gitCommitSchema.optional(),
   hasSharedCode: z.boolean().optional(),
+  /** Whether this deploy has chosen `stop-first` for kept data. See tokens/compat/dropped-order.ts. */
+  hasChosenOrder: z.boolean().optional(),
   /** The `restores` field of the worker's record in this generation. */
   restores: z.array(generation).optional(),
 });

@@ -2,6 +2,8 @@
 
 import { expect, test } from "vitest";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
+import type { CreateRequest } from "../../commands/api/worker-requests.ts";
+import { deploy as deployAs } from "../../commands/deploy/deploy.ts";
 import { PlanWorld, specOf, type TestSpec } from "../../planner/testing/plan-world.ts";
 import { keys } from "../../shared/model/keys.ts";
 import type { WorkerRecord } from "../../shared/model/records.ts";
@@ -10,6 +12,7 @@ import { TokenScope } from "./token-scope.ts";
 import { commitAs } from "./write-rules.ts";
 
 const run = { command: ["run"] };
+const artifact = { url: "https://code.test/shop.tgz", sha256: "0".repeat(64) };
 
 function open(mayDropOrder = false) {
   const world = new PlanWorld();
@@ -80,17 +83,29 @@ test("a command line of 0.4.0, which fills in `whenCutOff`, can scale a site", a
   expect(world.record("shop")?.spec).toEqual({ ...record.spec, count: 2 });
 });
 
-test("only a current client can make a single instance with kept data start first", async () => {
-  const artifact = { url: "https://code.test/shop.tgz", sha256: "0".repeat(64) };
+test("only a current client can undo the stop-first that a deploy has chosen", async () => {
   const app = (order: "start-first" | "stop-first", count = 1) => ({
     ...{ name: "shop", isolated: true, artifact, keep: ["data"], processes: {} },
     ...{ count, update: { order } },
   });
   const [earlier, current] = [open(true), open(false)];
-  for (const { world } of [earlier, current]) world.worker(app("stop-first"));
+  const written = open(true);
+  const site = { ...app("stop-first"), run, expose: { port: 8002 } };
+  await deployDirectly(written.world, site);
+  await written.deploy(app("start-first"));
+  for (const { world } of [earlier, current]) await deployDirectly(world, { ...site, update: {} });
   await expect(earlier.deploy(app("start-first"))).rejects.toThrow("could lose writes");
   await earlier.deploy(app("stop-first"));
   await earlier.deploy(app("start-first", 2));
   await current.deploy(app("start-first"));
   expect(current.world.record("shop")?.spec.update.order).toBe("start-first");
 });
+
+function deployDirectly({ author }: PlanWorld, request: CreateRequest) {
+  const ignore = async () => {};
+  return deployAs(
+    author,
+    { name: "shop", readCode: async () => artifact, settings: { replace: () => request } },
+    { note() {}, onCommit: ignore, onRollback: ignore, wait: ignore },
+  );
+}

@@ -175,7 +175,7 @@ class CheckedTransaction {
     const spec = keepsSpec ? withoutAddedStop(record.spec, before.spec) : record.spec;
     const isNewSpec = !before || needsGeneration(spec, before.spec);
     requireOwnSpec(spec, before?.spec);
-    if (this.#caller.mayDropOrder) refuseDroppedOrder(spec, before?.spec);
+    if (this.#caller.mayDropOrder) await refuseDroppedOrder(this.#caller.store, spec, before?.spec);
     const steps = isNewSpec ? [1] : [0, 1];
     if (before && !steps.includes(generation - before.generation)) return false;
     // A reused number would let the planner roll back to a revision that was not checked.
