@@ -29,7 +29,7 @@ export interface BackendPoolDependencies {
   readonly space: SpoolSpace;
   readonly tunnels: TunnelClient;
   readonly probe: MachineProbe;
-  /** Called when `busy` has shrunk, or `failing` has changed. */
+  /** Called when `busy` has shrunk, or `failing` or `isHolding` has changed. */
   readonly onChange: () => void;
 }
 
@@ -125,6 +125,11 @@ interface Backend extends InstanceRef {
 const dialTimeoutMs = 2_000;
 /** How long a client waits for an instance, unless one is known to be on its way. */
 const usualWaitMs = 10_000;
+/**
+ * How many clients may wait longer than that. Further ones fail after the usual time, so that one
+ * slow start cannot use up the connections and the memory that all sites share.
+ */
+const maxLongWaits = 1_000;
 /** How long a browser may take to request the scripts of a page from a draining instance. */
 const lingerMs = 3_000;
 const redialMs = 200;
@@ -147,6 +152,7 @@ export class BackendPool {
   readonly #added = new Wakeup();
   readonly #served = { count: 0 };
   #turn = 0;
+  #longWaits = 0;
   #asking: Promise<void> | undefined;
 
   constructor(worker: string, dependencies: BackendPoolDependencies) {
@@ -165,6 +171,11 @@ export class BackendPool {
       verdict ? { id, ...verdict } : [],
     );
     return all.length > 0 ? all.slice(0, maxFailingReported) : undefined;
+  }
+
+  /** See `ListenerRecord.isHolding`. */
+  get isHolding(): true | undefined {
+    return (this.replacementWaitMs > 0 && this.#longWaits < maxLongWaits) || undefined;
   }
 
   hasReady(generation: number): boolean {
@@ -274,11 +285,23 @@ export class BackendPool {
     const { clock } = this.#dependencies;
     const startMs = clock.now();
     let deadlineMs = startMs + usualWaitMs;
-    const tried = new Set<Backend>();
-    while (!options.isCancelled() && clock.now() < deadlineMs) {
+    const hasTime = () => {
       // The extension outlasts the replacement, because the client has yet to connect by then.
       const extendedMs = Math.min(startMs + this.replacementWaitMs, clock.now() + usualWaitMs);
       deadlineMs = Math.max(deadlineMs, extendedMs);
+      return clock.now() < deadlineMs;
+    };
+    const isEarly = () => hasTime() && clock.now() < startMs + usualWaitMs;
+    const upstream = await this.#connectWhile(isEarly, options);
+    if (upstream || this.#longWaits >= maxLongWaits) return upstream;
+    if (++this.#longWaits === maxLongWaits) this.#dependencies.onChange();
+    return this.#connectWhile(hasTime, options).finally(() => this.#longWaits--);
+  }
+
+  async #connectWhile(hasTime: () => boolean, options: ConnectOptions) {
+    const { clock } = this.#dependencies;
+    const tried = new Set<Backend>();
+    while (!options.isCancelled() && hasTime()) {
       const backend = this.#pick(options, tried);
       if (backend === undefined) {
         await this.#added.waitAtMost(clock, redialMs);

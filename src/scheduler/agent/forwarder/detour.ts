@@ -53,6 +53,9 @@ export async function openDetour(
 /** Returns the tunnel that a request asks for, or undefined if it is a visitor's request. */
 export function requestedTunnel(request: Head): TunnelName | undefined {
   if (headerOf(request, "host") !== name || headerOf(request, "upgrade") !== name) return undefined;
+  // `upgradingNetwork` expects a head without a body.
+  if (request.method !== "GET" || request.length || !request.options?.has("upgrade"))
+    return undefined;
   const [, worker = "", port] = request.target.split("/");
   return { worker, port: Number(port) };
 }

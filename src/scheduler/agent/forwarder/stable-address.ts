@@ -108,8 +108,8 @@ export class StableAddress {
       .map(([address, { error }]) => ({ address, error }));
     const { machine } = this.#options;
     const outage = this.recorder?.outage;
-    const { busy, failing } = this.#pool;
-    return { machine, addresses, revision: this.#revision, busy, outage, failing };
+    const { busy, failing, isHolding } = this.#pool;
+    return { machine, addresses, revision: this.#revision, busy, outage, failing, isHolding };
   }
 
   /** Applies the new record of an instance, or its deletion. */
@@ -161,6 +161,10 @@ export class StableAddress {
   detourTo(port: number): ServedSite | undefined {
     const record = this.#tunnelled().find((it) => it.tunnel?.port === port);
     if (!record?.site?.domains?.length) return undefined;
+    // If another program has taken the port, the detour would open that program to the public.
+    if (!this.#bindings.get(formatAddress(record.host, port))?.listener) return undefined;
+    // A detour needs no key until its handshake, so it must leave room for the private network.
+    if (this.#connections.size >= maxConnections / 2) return undefined;
     const network = upgradingNetwork(this.#dependencies.network);
     const pool = new BackendPool(this.#options.worker, { ...this.#dependencies, network });
     pool.set({ id: "", agent: "" }, { host: record.host, port });

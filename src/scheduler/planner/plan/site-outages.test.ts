@@ -123,6 +123,23 @@ test.each(["start-first", "stop-first"] as const)("slow %s deploys raise no aler
   expect(world.alerts()).toEqual([]);
 });
 
+test.each<[string, number, (world: SiteWorld) => void]>([
+  ["succeeds", 0, (world) => world.outcomes.set("web", "ready")],
+  ["crashes", 1, (world) => world.report({ phase: "backoff" })],
+  ["is overdue", 1, (world) => world.put(keys.listener("web", "a"), listener)],
+])(
+  "a slow restart for which requests wait, and which then %s, raises %i alerts",
+  (_, count, end) => {
+    const world = new SiteWorld();
+    world.put(keys.listener("web", "a"), { ...listener, isHolding: true });
+    world.stay("starting", 50);
+    expect(world.alerts()).toEqual([]);
+    end(world);
+    world.run(2, 1_000);
+    expect(world.alerts()).toHaveLength(count);
+  },
+);
+
 test("deleting a site removes the record of its outage", () => {
   const world = new SiteWorld();
   world.stay("restarting", 30);

@@ -46,7 +46,8 @@ export function reviewSiteOutage(builder: PlanBuilder, worker: WorkerState): voi
   const { state } = outage.value;
   switch (state) {
     case "pending":
-      if (cause && hasLasted(graceMs)) report(builder, worker, cause);
+      if (cause && hasLasted(graceMs) && !isBridged(builder.cluster, worker))
+        report(builder, worker, cause);
       if (!cause && instancesOf(worker).some(isSteady)) builder.deleteEntry(outage.entry);
       return;
     case "reported":
@@ -85,6 +86,18 @@ export function shouldServe(cluster: ClusterState, { record, deployment }: Worke
 function isStoppedByUpdate({ record, deployment }: WorkerState): boolean {
   if (record?.value.spec.update.order !== "stop-first") return false;
   return deployment?.value.state === "rolling" && deployment.value.halted === undefined;
+}
+
+/** Whether the site is restarting on request, and every agent lets its visitors wait for that. */
+function isBridged(cluster: ClusterState, worker: WorkerState): boolean {
+  const listeners = [...(cluster.listeners.get(worker.name)?.values() ?? [])];
+  const isOnItsWay = ({ state }: Allocation) =>
+    state?.phase === "stopping" || state?.phase === "starting";
+  return (
+    listeners.length > 0 &&
+    listeners.every(({ value }) => value.isHolding && !value.outage) &&
+    instancesOf(worker).some(isOnItsWay)
+  );
 }
 
 /** Returns why the site is down, or undefined if it is up. */

@@ -73,6 +73,8 @@ export const listenerRecordSchema = z.object({
   revision: z.number().int(),
   /** Keys of the endpoint records that are not `ready`, but to which the agent has connections. */
   busy: z.array(z.string()),
+  /** Present while requests wait for the successor of an instance instead of failing. */
+  isHolding: z.boolean().optional(),
   /** Present while all of a site's requests through this agent fail. It is the cause of one of them. */
   outage: z.string().max(1_000).optional(),
   /**
