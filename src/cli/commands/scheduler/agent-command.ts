@@ -118,8 +118,11 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
   if (args.length > 0) throw new UsageError(`agent takes no arguments: ${args.join(" ")}`);
   if (flags.stopLeftovers) {
     const { stopLeftovers } = await import("../../../scheduler/agent/stop-leftovers.ts");
-    await stopLeftovers(flags.dataDir).catch(explainStart);
-    return;
+    if (await stopLeftovers(flags.dataDir).catch(explainStart)) return;
+    throw new OperationError(
+      `Cannot stop the workers of ${flags.dataDir}: a process has survived SIGKILL`,
+      "run this command as the agent's user or as root, and check for a disk or mount that hangs",
+    );
   }
   const log = createLogger(
     {
