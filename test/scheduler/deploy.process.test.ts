@@ -107,6 +107,13 @@ test("new code, broken code and a rollback lose no request, even if an agent and
   expect(await update).toContain("web is running: 2 of 2 ready");
   expect([await ask(port, false), [...load.answers]]).toEqual(["two", ["one", "two"]]);
 
+  // If the dead agent had only a new instance, the update has succeeded before its lease expired.
+  // That instance still counts as ready, and would be replaced during the next step.
+  await scheduler.running("web", ({ instances }) => instances.every((it) => it.agent !== standby));
+  await scheduler.until(
+    "/manage/agents",
+    ({ agents }) => agents.filter(({ state }) => state === "ready").length === 1,
+  );
   agent?.start();
   await scheduler.until(
     "/manage/agents",
