@@ -14,8 +14,7 @@ const web = { name: "web", run: { command: ["web"] }, expose: { port: 80 } };
 const published: WorkerSpecInput = { ...web, publish: { to: ["grpc", "registry", "traefik"] } };
 const endpoint = keys.endpoint("one", "web", "0");
 
-async function serving(spec: WorkerSpecInput) {
-  const world = new AgentWorld();
+async function serving(spec: WorkerSpecInput, world = new AgentWorld()) {
   const running = await world.start();
   world.order(spec);
   await world.clock.until(() => world.json(endpoint)?.state === "ready");
@@ -200,3 +199,22 @@ test("an instance that never starts delays the first routes only briefly", async
   await world.clock.advance(2_000);
   expect(routes).toEqual([[]]);
 });
+
+test.each([{ stop: true }, { restarts: 1 }, { generation: 2 }])(
+  "after the order of deployed code changes to %j, clients wait if a process will follow",
+  async (change) => {
+    const world = new AgentWorld();
+    const succeed = async () => {};
+    const steps = { install: succeed, prepareStart: succeed, noteStopped: succeed };
+    const open = () => ({ path: "/release", ...steps, noteStarted: succeed, close() {} });
+    world.releases = { open, prune: succeed, close() {} };
+    const { report } = await serving({ ...web, artifact: { sha256: "0".repeat(64) } }, world);
+    report(0, []);
+    world.change("web", "0", change);
+    await world.clock.until(() => world.json(endpoint)?.state === "draining");
+    expect(world.json(endpoint)?.waitMs).toBe(change.stop ? undefined : 300_000);
+    report(world.store.revision, []);
+    await world.clock.advance(2_000);
+    expect(world.json(endpoint)?.waitMs).toBeUndefined();
+  },
+);

@@ -84,7 +84,7 @@ function updating(spec: TestSpec) {
 test("a release for which clients are waiting is rolled back at its first exit", () => {
   const world = updating(site);
   expect(exitOnce(world)).toBe(3);
-  expect(world.view("web")?.deployment?.message).toMatch(/web\/0 on agent a: exited with code 1$/);
+  expect(world.view("web")?.deployment?.message).toMatch(/web\/0 on agent a: exited with code 1;/);
 });
 
 test.each<[string, TestSpec]>([
