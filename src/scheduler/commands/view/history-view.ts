@@ -20,7 +20,7 @@ export async function readHistory(store: Store, name: string): Promise<HistoryVi
   if (!entries.some(({ key }) => key === keys.worker(name))) return undefined;
   const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
   const last = revisions.at(-1)?.generation;
-  const generations = revisions.map((revision, index): GenerationView => {
+  const generations = revisions.map(({ hasChosenOrder: _, ...revision }, index): GenerationView => {
     const before = revisions[index - 1];
     return {
       ...revision,
