@@ -91,8 +91,9 @@ describe.each(serverKinds)("%s", (kind) => {
     expect((await run("put", "a", "b")).err).toContain("`portal du`");
     expect((await run("cluster", "health")).out).toContain("`portal du`");
     expect((await run("ls")).out).toBe("app/\n");
-    const { out } = await run("du");
-    expect(out).toMatch(/100 kB +1 +[\d.]+ MB +app\/\n.*100 kB +live data/s);
+    const { out, err } = await run("du");
+    expect(out).toMatch(/100 kB +live data/);
+    expect(err).toContain("MB of history in app/");
     await run(.../MB +history and storage overhead +`portal (.*)`/.exec(out)[1].split(" "));
     expect((await run("du")).out).toContain("the history is compacted already");
     await run("defrag", "--cluster");
@@ -156,10 +157,10 @@ describe.each(serverKinds)("%s", (kind) => {
       const err = "Only the keys that you may read are included.\n";
       expect(await run("ls", ...login)).toEqual({ code: 0, out: "a/\nc/\nz\n", err });
       expect((await run("ls", "a/", ...login)).out).toBe("a/1\na/3\n");
-      expect(await json("du", ...login)).toMatchObject({
+      expect(await json("du", "--history", ...login)).toMatchObject({
         isRestricted: true,
-        total: { keys: 5, historyBytes: 3 },
-        history: { isComplete: true },
+        total: { keys: 5 },
+        history: { bytes: 3, isComplete: true },
       });
       expect((await run("du", "c/", ...login)).out).toContain("other keys, history and overhead");
       expect(await run("ls", "b/", ...login)).toMatchObject({

@@ -90,7 +90,7 @@ export const layers = {
   ],
   "operations/key-files": ["client", "scheduler", "io"],
   "operations/load": ["operations/key-files", "client", "io"],
-  "operations/key-listing": ["operations/key-files", "client"],
+  "operations/key-listing": ["operations/revert", "operations/key-files", "client"],
   "operations/revert": ["operations/key-files", "operations/backup", "client", "io"],
   dashboard: [
     "operations/revert",

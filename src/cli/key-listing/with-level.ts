@@ -14,7 +14,7 @@ export interface LevelFlags {
   readonly separator: string;
 }
 
-interface Level {
+export interface Level {
   readonly client: Client;
   readonly walk: KeyWalk;
   readonly separator: Uint8Array;

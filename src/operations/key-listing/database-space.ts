@@ -22,6 +22,9 @@ export interface DatabaseSpace {
   readonly errors: readonly string[];
 }
 
+/** A database without history exceeds its live data by about this much. */
+const overheadBytes = { fixed: 256 * 1024, perKey: 100 };
+
 /**
  * `live` is the total of the finished `walk`. Returns undefined if the user may not read the
  * member's status.
@@ -49,11 +52,26 @@ export async function readDatabaseSpace(
   };
 }
 
-async function coversAllKeys(client: Client, walk: KeyWalk): Promise<boolean> {
-  if (walk.prefix.length > 0) return false;
-  // A gRPC proxy, whose member list has no cluster ID, may hide all keys outside its namespace.
+/** Returns true if the store has history, and either is full or may have more of it than `live`. */
+export function mayBeFilledByHistory(space: DatabaseSpace, live: Usage): boolean {
+  if (space.hasHistory === false) return false;
+  const overhead = overheadBytes.fixed + overheadBytes.perKey * live.keys;
+  return hasNoSpaceAlarm(space) || space.remainderBytes - overhead > live.bytes;
+}
+
+export function hasNoSpaceAlarm({ errors }: DatabaseSpace): boolean {
+  return errors.some((error) => error.includes("NOSPACE"));
+}
+
+/** A gRPC proxy's member list has no cluster ID. Resolves to undefined if the list is denied. */
+export async function isProxy(client: Client): Promise<boolean | undefined> {
   const list = await client.cluster.memberList({ serializable: true }).catch(ignoreDenial);
-  return list !== undefined && list.header.clusterId !== 0n;
+  return list && list.header.clusterId === 0n;
+}
+
+/** A proxy may hide all keys outside its namespace. */
+async function coversAllKeys(client: Client, walk: KeyWalk): Promise<boolean> {
+  return walk.prefix.length === 0 && (await isProxy(client)) === false;
 }
 
 async function retainsHistory(client: Client, { prefix, revision }: KeyWalk): Promise<boolean> {

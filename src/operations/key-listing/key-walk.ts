@@ -46,6 +46,7 @@ export class KeyWalk {
   isRestricted = false;
   readonly #options: KeyWalkOptions;
   readonly #client: Client;
+  readonly #whole: Span;
   #cursor: string;
 
   constructor(options: KeyWalkOptions, client: Client) {
@@ -54,11 +55,12 @@ export class KeyWalk {
     this.prefix = options.prefix;
     this.revision = options.revision ?? 0;
     this.#cursor = latin1(options.from ?? options.prefix) || firstKey;
+    this.#whole = { from: this.#cursor, to: boundOf(prefixEnd(this.prefix)) };
   }
 
   /** Yields the keys in chunks that are not empty. A walk can be read once. */
   async *chunks(keysOnly: boolean): AsyncGenerator<readonly KeyValue[], void> {
-    const whole = this.#rest;
+    const whole = this.#whole;
     try {
       yield* this.#read(whole, keysOnly);
     } catch (error) {
@@ -66,10 +68,10 @@ export class KeyWalk {
     }
   }
 
-  /** Returns the disjoint ranges that the walk has yet to read, and the store's current revision. */
+  /** Returns the disjoint ranges that the walk covers, and the store's current revision. */
   async readableSpans(): Promise<{ spans: KeySpan[]; revision: number }> {
     const { kv } = this.#client;
-    const whole = keySpanOf(this.#rest);
+    const whole = keySpanOf(this.#whole);
     try {
       // A server checks the permission before the revision, so this call visits no key.
       await kv.count(whole, { revision: Number.MAX_SAFE_INTEGER }).catch((error) => {
@@ -77,7 +79,7 @@ export class KeyWalk {
       });
       return { spans: [whole], revision: (await kv.count(whole.from)).revision };
     } catch (error) {
-      const spans = (await this.#restrict(this.#rest, error)).map(keySpanOf);
+      const spans = (await this.#restrict(this.#whole, error)).map(keySpanOf);
       return { spans, revision: (await kv.count(spans[0]!.from)).revision };
     }
   }
@@ -85,10 +87,6 @@ export class KeyWalk {
   /** Skips the remaining keys under `prefix`, which must be a prefix of the last key returned. */
   skip(prefix: Uint8Array): void {
     this.#cursor = boundOf(prefixEnd(prefix));
-  }
-
-  get #rest(): Span {
-    return { from: this.#cursor, to: boundOf(prefixEnd(this.prefix)) };
   }
 
   /** Returns the readable parts of a span whose read has failed, or throws that error. */

@@ -13,7 +13,7 @@ import { latin1 } from "../../base/bytes.ts";
 import type { Client } from "../../client/client.ts";
 import { CompactedError, PortalError } from "../../client/errors.ts";
 import type { WatchEvent } from "../../client/watch/watch-event.ts";
-import type { KeySpan } from "../key-files/stored-code.ts";
+import { replayChanges } from "../revert/replay-changes.ts";
 import type { KeyWalk } from "./key-walk.ts";
 import { folderRule, subfolderOf } from "./walk-level.ts";
 
@@ -43,7 +43,6 @@ export const folderMark = "\u0100";
 /** This limits the time for which each of etcd's scans blocks its writes. */
 export const maxEtcdRevisions = 20_000;
 const firstWindow = 32;
-const progressIntervalMs = 50;
 
 /** Rejects only if the keys cannot be read at all. A replay that fails returns what it has found. */
 export async function measureHistory(
@@ -62,16 +61,19 @@ export async function measureHistory(
     oldestCounted = Math.min(oldestCounted, event.revision);
     addEvent(history, event, folderOf(event.kv.key), options);
   };
-  const signal = AbortSignal.timeout(options.timeoutMs);
-  // A server answers only once the watch has caught up, and forgets an earlier request.
-  const progressTimer = setInterval(() => client.requestWatchProgress(), progressIntervalMs);
+  const deadlineMs = performance.now() + options.timeoutMs;
   try {
     while (last >= oldest) {
       if (history.revisions >= maxRevisions) return { ...history, stoppedBy: "revisions" };
       const size = Math.max(firstWindow, history.revisions);
       const first = Math.max(oldest, last - size + 1, revision - maxRevisions + 1);
       try {
-        for (const span of spans) await replay(client, span, { first, last, signal }, onEvent);
+        for (const span of spans) {
+          const maxWaitMs = deadlineMs - performance.now();
+          const window = { first, last, prevKv: true, maxWaitMs };
+          if (maxWaitMs <= 0 || (await replayChanges(client, span, window, onEvent)) < last)
+            return { ...history, stoppedBy: "time" };
+        }
         last = first - 1;
         history.revisions = revision - last;
       } catch (error) {
@@ -84,14 +86,12 @@ export async function measureHistory(
     }
   } catch (error) {
     if (!(error instanceof PortalError)) throw error;
-    history.stoppedBy = signal.aborted ? "time" : error;
-  } finally {
-    clearInterval(progressTimer);
+    history.stoppedBy = error;
   }
   return history;
 }
 
-export function emptyHistory(): LevelHistory {
+function emptyHistory(): LevelHistory {
   return {
     entries: new Map(),
     subfolders: new Map(),
@@ -99,19 +99,6 @@ export function emptyHistory(): LevelHistory {
     revisions: 0,
     stoppedBy: undefined,
   };
-}
-
-async function replay(
-  client: Client,
-  span: KeySpan,
-  { first, last, signal }: { first: number; last: number; signal: AbortSignal },
-  onEvent: (event: WatchEvent) => void,
-): Promise<void> {
-  const options = { startRevision: first, prevKv: true, progressNotify: true, signal };
-  for await (const { events, revision } of client.watch(span, options).batches()) {
-    for (const event of events) if (event.revision <= last) onEvent(event);
-    if (revision >= last) return;
-  }
 }
 
 function addEvent(

@@ -9,9 +9,10 @@ import type { Client } from "../../client/client.ts";
 import { CompactedError, RolledBackError } from "../../client/errors.ts";
 import type { WatchEvent } from "../../client/watch/watch-event.ts";
 import type { ByteString } from "../key-files/byte-string.ts";
+import type { KeySpan } from "../key-files/stored-code.ts";
 import { currentHeader, type KeyScope, selectorOf } from "./key-scope.ts";
 
-const progressIntervalMs = 100;
+const progressIntervalMs = 50;
 const probeIntervalMs = 2_000;
 
 export interface ReplayOptions {
@@ -19,6 +20,7 @@ export interface ReplayOptions {
   /** The store must have reached this revision. */
   readonly last: number;
   readonly ignore?: "puts";
+  readonly prevKv?: boolean;
   /** Stops the replay early, between two revisions. */
   readonly isFull?: () => boolean;
   /** Stops the replay early after this time. etcd's gRPC proxy never reports that it is complete. */
@@ -31,13 +33,15 @@ export interface ReplayOptions {
  */
 export async function replayChanges(
   client: Client,
-  scope: KeyScope,
-  { first, last, ignore, isFull, maxWaitMs }: ReplayOptions,
+  scope: KeyScope | KeySpan,
+  { first, last, ignore, prevKv = false, isFull, maxWaitMs }: ReplayOptions,
   visit: (event: WatchEvent) => void,
 ): Promise<number> {
   if (first > last) return last;
   const failed = new AbortController();
-  const watcher = client.watch(selectorOf(scope), {
+  const probed = "from" in scope ? { key: latin1(scope.from), isPrefix: false } : scope;
+  const watcher = client.watch("from" in scope ? scope : selectorOf(scope), {
+    prevKv,
     startRevision: first,
     progressNotify: true,
     signal: failed.signal,
@@ -47,7 +51,7 @@ export async function replayChanges(
   const progress = setInterval(() => client.requestWatchProgress(), progressIntervalMs);
   // A watch reconnects forever, and a long history can keep it silent, so only a read reveals an outage.
   const probe = setInterval(
-    () => currentHeader(client, scope).catch((error: unknown) => failed.abort(error)),
+    () => currentHeader(client, probed).catch((error: unknown) => failed.abort(error)),
     probeIntervalMs,
   );
   const limit = maxWaitMs === undefined ? undefined : setTimeout(() => watcher.cancel(), maxWaitMs);

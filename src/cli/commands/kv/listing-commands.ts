@@ -28,7 +28,7 @@ export function duCommand(cli: Cli, program: Command): Command {
     usage: "du [prefix]",
     arguments: { prefix: "count only the keys that start with this text" },
     summary: "Show which keys fill the store",
-    details: `Shows the keys, bytes and history below each entry of one level, largest first, and compares them with the size of the database. It reads every value under the prefix, and replays their history for up to 10 s or --command-timeout. ${aboutPrefix}`,
+    details: `Shows the keys and bytes below each entry of one level, largest first, and compares them with the size of the database. It reads every value under the prefix. If history may fill the store, it then replays that for up to 10 s or --command-timeout, and names the entries with the most on standard error. ${aboutPrefix}`,
     examples: ["portal du", "portal du /registry/", "portal du /registry/ --limit 100 -w json"],
     load: async () => (await import("../../key-listing/du-run.ts")).runDu,
   });
@@ -37,6 +37,7 @@ export function duCommand(cli: Cli, program: Command): Command {
     "measure the history of only this many newest revisions (default: all, or 20000 on etcd)";
   return addLevelFlags(command)
     .option("--limit <count>", aboutLimit, integerOption("limit"), 20)
+    .option("--history", "always measure the history, and add it to standard output")
     .option("--revisions <count>", aboutRevisions, integerOption("revisions"));
 }
 
