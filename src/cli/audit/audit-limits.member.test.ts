@@ -1,9 +1,11 @@
 // Tests what `portal audit` can still answer after floods of refusals and after very large calls.
 
-import { readdir, readFile, stat } from "node:fs/promises";
+import { mkdtemp, readdir, readFile, rm, stat, symlink } from "node:fs/promises";
 import { get } from "node:http";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { RetryingFile } from "../../io/log/retrying-file.ts";
 import { auditedMember } from "../../store/api/audit/testing/audited-member.ts";
 import { bytes } from "../../store/server/testing/auth-fixture.ts";
 import type { AuditRecord } from "../../wire/audit-record.ts";
@@ -52,7 +54,22 @@ test("refusals do not rotate a nearly full log, and the last ones can still be f
   expect(refusal).toMatchObject({ keys: [{ action: "put" }], omittedKeys: 15 });
 });
 
-test("no line exceeds 16 KiB, and a divided record keeps every key", async () => {
+test.for(process.platform === "win32" ? ["file"] : ["file", "link"])(
+  "a long record is one line in a %s",
+  async (name) => {
+    const folder = await mkdtemp(join(tmpdir(), "portal-audit-"));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    if (name === "link") await symlink("file", join(folder, name));
+    const { fixture, finalRecords } = await auditedMember({ "audit-log": join(folder, name) });
+    const keys = Array.from({ length: 10 }, (_, at) => `${at}`.repeat(4000));
+    await fixture.caller().kv.txn(putsOf(keys));
+    expect((await finalRecords()).map((record) => record.keys?.length)).toEqual([10]);
+  },
+);
+
+test("no line in a pipe exceeds 16 KiB, and a divided record keeps every key", async () => {
+  const asPipe = vi.spyOn(RetryingFile.prototype, "isRegular", "get").mockReturnValue(false);
+  onTestFinished(() => asPipe.mockRestore());
   const { fixture, path, close } = await auditedMember();
   const escaped = "\x01".repeat(5000);
   const party = "%01".repeat(300);

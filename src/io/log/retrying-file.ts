@@ -33,6 +33,7 @@ export class RetryingFile implements LogSink {
   readonly #rotating: RotatingFile;
   readonly #retry = new Wakeup();
   #file: FileSink;
+  #isLinkToFile = false;
   #needsNewline = false;
   #isStopped = false;
 
@@ -44,6 +45,11 @@ export class RetryingFile implements LogSink {
 
   get descriptor(): number | undefined {
     return this.#file.descriptor;
+  }
+
+  /** True if the path leads to a regular file, directly or through a link. */
+  get isRegular(): boolean {
+    return this.isRotated || this.#isLinkToFile;
   }
 
   get isRotated(): boolean {
@@ -66,6 +72,8 @@ export class RetryingFile implements LogSink {
     const isRegular = found?.isFile() ?? true;
     this.#file = isRegular ? this.#rotating : new FileSink();
     await (isRegular ? this.#rotating.start() : this.#file.open(this.#path));
+    this.#isLinkToFile =
+      !isRegular && (await stat(this.#path).catch(() => undefined))?.isFile() === true;
     this.#needsNewline = await endsInPartialLine(this.#path).catch(() => false);
   }
 

@@ -61,6 +61,9 @@ export class MemberAudit {
     await waitAtMost(this.#clock, stallMs, opening);
     this.#file = { sink, output: this.#outputs.add(path, sink, opening) };
     this.log.start(this.#file.output, {
+      get isRegular() {
+        return sink.isRegular;
+      },
       get maxBytes() {
         return sink.isRotated ? rotation.maxBytes : undefined;
       },

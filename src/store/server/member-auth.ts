@@ -60,7 +60,7 @@ export function memberAuth(
     isNeeded: () => replica.service.sendsAway && replica.service.fault !== "cutOff",
     send: (entry: Uint8Array) => relayLogin(entry, replica, post),
   };
-  const dependencies = { replica, callers, passwords, tokens, log, relay };
+  const dependencies = { replica, callers, passwords, tokens, log, clock, relay };
   return {
     callers,
     service: new AuthService({ bcryptCost }, dependencies),

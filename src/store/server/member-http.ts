@@ -4,6 +4,7 @@
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { CallAudit } from "../api/audit/call-audit.ts";
 import type { Callers } from "../api/auth/callers.ts";
@@ -12,7 +13,7 @@ import { Gateway } from "../api/gateway/gateway.ts";
 import { adminEndpoints } from "../api/http/admin-endpoint.ts";
 import { debugVarsEndpoint, debugVarsPath } from "../api/http/debug-vars.ts";
 import { healthSourceOf, openingHealth } from "../api/http/health-source.ts";
-import { HttpRouter, type Versions } from "../api/http/http-router.ts";
+import { HttpRouter, type HttpRouterOptions, type Versions } from "../api/http/http-router.ts";
 import { logLevelEndpoint, logLevelPath } from "../api/http/log-level-endpoint.ts";
 import type { MetricsHistory } from "../api/http/metrics-history.ts";
 import { profileEndpoints } from "../api/http/profile-endpoints.ts";
@@ -28,6 +29,7 @@ export interface MemberHttpDependencies {
   readonly gate: MemberGate;
   readonly config: ServerConfig;
   readonly log: Logger;
+  readonly clock: Clock;
   readonly registry: MetricRegistry;
   readonly history: MetricsHistory;
   readonly grpc: GrpcServer;
@@ -42,7 +44,7 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
   const administration = [[logLevelPath, logLevelEndpoint(log, callers)] as const, ...profiles].map(
     ([path, endpoint]) => [path, dependencies.crossSite.wrapEndpoint(endpoint)] as const,
   );
-  return new HttpRouter({
+  const options: HttpRouterOptions = {
     health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000, gate),
     registry,
     repairStatus: gate.repairStatus,
@@ -60,7 +62,8 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
     auditedPaths: administration.map(([path]) => path),
     log,
     ...config.http,
-  });
+  };
+  return new HttpRouter(options, dependencies.clock);
 }
 
 /** Returns the health and metrics endpoints of a member that is opening or repairing its data. */

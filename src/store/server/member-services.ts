@@ -73,7 +73,7 @@ export function memberServices(
     registry,
     callers,
     sequences: replica.sequences,
-    http: memberHttp({ ...parts, replica, gate, config, log, registry, history }),
+    http: memberHttp({ ...parts, replica, gate, config, log, clock, registry, history }),
     endStreams: () => {
       parts.endStreams();
       history.close();

@@ -75,6 +75,7 @@ export class AuditLog {
       clock: dependencies.clock,
       onRecord: () => this.#onRecord(),
       admitRefusal: (record, origin) => this.#admitRefusal(record, origin),
+      limitsLines: () => !this.#refusals.file?.isRegular,
     });
   }
 

@@ -19,9 +19,11 @@ test("a former leader does not record an expiry that its successor has proposed 
 });
 
 test("the record of a large lease lists 10,000 keys and counts the others", () => {
-  const keys = Array.from({ length: 100_000 }, (_, at) => `${at}`);
-  const lines = expire(keys, 1).trim().split("\n");
-  const parts = lines.map((line) => JSON.parse(line));
-  expect(parts.flatMap((part) => part.keys)).toHaveLength(10_000);
-  expect(parts.flatMap((part) => part.omittedKeys ?? [])).toEqual([90_000]);
+  const record = JSON.parse(
+    expire(
+      Array.from({ length: 100_000 }, (_, at) => `${at}`),
+      1,
+    ),
+  );
+  expect([record.keys.length, record.omittedKeys]).toEqual([10_000, 90_000]);
 });

@@ -1,4 +1,4 @@
-// Keeps each line of the audit log within the size that log collectors pass on in one piece.
+// Keeps each line of a streamed audit log within the size that log collectors pass on in one piece.
 //
 // Every text and key of a record has a limit on its encoded size, chosen so that a record with one key
 // or range always fits. A record with more keys is divided between its keys after it has been written,

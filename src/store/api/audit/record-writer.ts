@@ -28,6 +28,8 @@ export interface RecordWriterDependencies {
   readonly onRecord: () => void;
   /** Returns false to discard the record of a refusal. The bytes are valid only during the call. */
   readonly admitRefusal?: (record: Buffer, origin: CallOrigin | undefined) => boolean;
+  /** Returns true if the output may break long lines, so that a long record must be divided. */
+  readonly limitsLines?: () => boolean;
 }
 
 /** Anonymous clients can cause such records, so they must stay small. */
@@ -166,6 +168,7 @@ export class RecordWriter {
     const isRefusal = this.#maxKeys === maxRefusalKeys;
     if (this.#at - this.length < (isRefusal ? maxRefusalBytes : maxLineBytes) - recordEndBytes)
       return this.#ascii("]");
+    if (!isRefusal && !this.#dependencies.limitsLines?.()) return this.#ascii("]");
     const record = this.#buffer.toString("latin1", this.length, this.#at);
     if (isRefusal) {
       const { length, keys } = cutRefusal(record);

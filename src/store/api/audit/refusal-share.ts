@@ -22,6 +22,8 @@ import { shortened } from "./record-lines.ts";
 
 /** The file of an audit log. */
 export interface AuditFile {
+  /** True if the path leads to a regular file, which takes lines of any length. */
+  readonly isRegular: boolean;
   /** The size at which the member rotates the file, or undefined for a pipe, a device or a link. */
   readonly maxBytes: number | undefined;
   /** Lets the file grow by this much more before its next rotation. */

@@ -1,5 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { CallContext } from "../../../rpc/grpc/server-types.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { addUser } from "../../auth/auth-changes.ts";
@@ -24,7 +25,7 @@ function setUp() {
   };
   const tokens = { newSeed: () => "", issue: async (user: string) => `token of ${user}` };
   const dependencies = { replica, passwords, tokens, callers: world.callers, log: silentLogger };
-  const service = new AuthService({ bcryptCost: 4 }, dependencies);
+  const service = new AuthService({ bcryptCost: 4 }, { ...dependencies, clock: new ManualClock() });
   const logIn = (name: string, password: string) =>
     service.authenticate({ name, password }, callWith() as CallContext);
   return { world, replica, passwords, service, logIn };

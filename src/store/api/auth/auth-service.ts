@@ -5,7 +5,7 @@
 import type { Logger } from "../../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { systemClock } from "../../../io/time/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { CallContext } from "../../../rpc/grpc/server-types.ts";
 import type { MessageType } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors, isEtcdError, outOfService, toStatusError } from "../../../wire/errors.ts";
@@ -41,6 +41,7 @@ export interface AuthServiceDependencies {
   readonly passwords: Pick<PasswordWorkers, "hash" | "isMatch">;
   readonly tokens: Pick<TokenProvider, "newSeed" | "issue">;
   readonly log: Pick<Logger, "warn">;
+  readonly clock: Clock;
   /** Logs in through the leader while this member sends its clients away (see login-relay.ts). */
   readonly relay?:
     | { isNeeded(): boolean; send(entry: Uint8Array): Promise<Uint8Array> }
@@ -69,11 +70,12 @@ export class AuthService implements Handlers {
    */
   #dummyHash: Promise<string> | undefined;
   /** In a container, these lines share their output with the audit log, which they must not displace. */
-  readonly #failures = new RateLimitedLogger({ maxLines: 10, periodMs: 60_000 }, systemClock);
+  readonly #failures: RateLimitedLogger;
 
   constructor(options: AuthServiceOptions, dependencies: AuthServiceDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
+    this.#failures = new RateLimitedLogger({ maxLines: 10, periodMs: 60_000 }, dependencies.clock);
   }
 
   readonly authStatus: Handlers["authStatus"] = async (_request, call) => {

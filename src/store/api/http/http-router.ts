@@ -6,7 +6,7 @@ import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
 import { type MetricRegistry, metricsContentType } from "../../../base/metrics/metric-registry.ts";
 import { hostOf } from "../../../base/text/address.ts";
 import { portalVersion } from "../../../io/portal-version.ts";
-import { systemClock } from "../../../io/time/clock.ts";
+import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import type { CertificateReport } from "../../../wire/certificate-report.ts";
 import { repairReportPath } from "../../../wire/repair-report.ts";
@@ -68,9 +68,10 @@ export class HttpRouter {
   readonly #options: HttpRouterOptions;
   readonly #clientEndpoints: ReadonlyMap<string, Endpoint>;
   /** In a container, these lines share their output with the audit log, which they must not displace. */
-  readonly #rejections = new RateLimitedLogger({ maxLines: 10, periodMs: 60_000 }, systemClock);
+  readonly #rejections: RateLimitedLogger;
 
-  constructor(options: HttpRouterOptions) {
+  constructor(options: HttpRouterOptions, clock: Clock = systemClock) {
+    this.#rejections = new RateLimitedLogger({ maxLines: 10, periodMs: 60_000 }, clock);
     this.#options = options;
     const health = new HealthEndpoints(options.health, options.log);
     health.register(options.registry);
