@@ -15,35 +15,32 @@ import type { Colors } from "../terminal/cli-io.ts";
 import type { GoJson } from "./go-json.ts";
 import { fieldLines, paragraphs, type View } from "./view.ts";
 
-const clusterColumns = [
-  "NAME",
-  "ROLE",
-  "ENDPOINT",
-  "INDEX",
-  "LAG",
-  "DB SIZE",
-  "RTT",
-  "RELEASE",
-] as const;
+const clusterColumns = ["NAME", "ROLE", "ENDPOINT", "INDEX", "LAG", "DB SIZE", "RTT"] as const;
 
 /** Index of the first numeric column. Numeric columns are right-aligned. */
 const clusterFirstNumericColumn = 3;
 
-export function clusterStatusView(report: ClusterReport): View {
+/** JSON has the releases regardless of `showsReleases`, because a new field disturbs no parser. */
+export function clusterStatusView(report: ClusterReport, showsReleases = false): View {
   const rows = clusterRows(report);
+  const releases = showsReleases
+    ? report.members.map(({ release, status }) => release ?? (status ? "unknown" : "-"))
+    : [];
+  const columns = [...clusterColumns, ...(showsReleases ? ["RELEASE"] : [])];
+  const wideRows = rows.map((row, at) => row.concat(releases[at] ?? []));
   const rowFields = (row: string[]) =>
-    clusterColumns.map((column, at) => fieldLines({ [column]: row[at] ?? "" })).join("");
+    columns.map((column, at) => fieldLines({ [column]: row[at] ?? "" })).join("");
   return {
-    simple: ({ colors }) => clusterStatusText(report, colors),
+    simple: ({ colors }) => clusterStatusText(report, [columns, ...wideRows], colors),
     json: () => clusterStatusJson(report),
-    fields: () => paragraphs(rows, rowFields),
+    fields: () => paragraphs(wideRows, rowFields),
     table({ colors, draw }) {
-      // With borders, the last column would not fit, so the releases follow the table.
-      const painted = rows.map((row) => row.slice(0, -1).with(1, paintRole(row[1] ?? "", colors)));
-      const table = draw(clusterColumns.slice(0, -1), painted, clusterFirstNumericColumn);
-      const releases = rows.map((row) => `release of ${row[0]}: ${row.at(-1)}\n`);
+      const painted = rows.map((row) => row.with(1, paintRole(row[1] ?? "", colors)));
+      const table = draw(clusterColumns, painted, clusterFirstNumericColumn);
+      // With borders, another column would not fit, so the releases follow the table.
+      const lines = releases.map((release, at) => `release of ${rows[at]?.[0]}: ${release}\n`);
       const problems = clusterProblems(report).map((problem) => `${colors.red(problem)}\n`);
-      return `${clusterTitle(report)}\n${table}${releases.join("")}${problems.join("")}`;
+      return `${clusterTitle(report)}\n${table}${lines.join("")}${problems.join("")}`;
     },
   };
 }
@@ -79,7 +76,6 @@ function clusterRows(report: ClusterReport): string[][] {
       number(lagOf(report, entry)),
       status ? humanBytes(status.dbSizeBytes) : "-",
       roundTripMs === undefined ? "-" : `${roundTripMs.toFixed(roundTripMs < 10 ? 1 : 0)} ms`,
-      entry.release ?? (status ? "unknown" : "-"),
     ];
   });
 }
@@ -117,16 +113,14 @@ function clusterProblems(report: ClusterReport): string[] {
   ];
 }
 
-function clusterStatusText(report: ClusterReport, colors: Colors): string {
-  const rows = [[...clusterColumns], ...clusterRows(report)];
+function clusterStatusText(report: ClusterReport, rows: string[][], colors: Colors): string {
   const widths = clusterColumns.map((_, column) =>
     Math.max(...rows.map((row) => (row[column] ?? "").length)),
   );
   const lines = rows.map((row, line) => {
     const cells = row.map((cell, column) => {
       const width = widths[column] ?? 0;
-      const isText = column < clusterFirstNumericColumn || clusterColumns[column] === "RELEASE";
-      const padded = isText ? cell.padEnd(width) : cell.padStart(width);
+      const padded = column < clusterFirstNumericColumn ? cell.padEnd(width) : cell.padStart(width);
       if (line === 0) return colors.bold(padded);
       return column === 1 ? paintRole(padded, colors) : padded;
     });

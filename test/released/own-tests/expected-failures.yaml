@@ -188,12 +188,6 @@
   tests:
     src/cli/main-command.test.ts: [the help ends with the manual's path]
 
-- releases: [0.3.0, 0.4.0, 0.5.0]
-  reason: internals
-  why: The pages show the whole table of `cluster status`, which has gained a last column. The other columns keep their places.
-  tests:
-    test/operate.process.test.ts: [the commands in operate/cluster.md work as documented]
-
 # REST
 
 - releases: [0.3.0, 0.4.0]

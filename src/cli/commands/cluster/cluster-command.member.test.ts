@@ -14,17 +14,21 @@ test("a member's release is in the status and a metric, while etcd's fields keep
     "listen-client-http-urls": httpUrl,
   });
   onTestFinished(() => fixture.close());
+  let isTTY = false;
   const status = async (...flags: string[]) => {
-    const { io, out } = testIo({ env: { PORTAL_ENDPOINTS: url } });
+    const { io, out } = testIo({ env: { PORTAL_ENDPOINTS: url, NO_COLOR: "1" }, isTTY });
     const limits = ["--dial-timeout=1m", "--command-timeout=1m"];
     await runCommandLine(["cluster", "status", ...limits, ...flags], io);
     return out();
   };
   const release = `Portal ${portalVersion}`;
-  expect(await status()).toMatch(new RegExp(`RELEASE\n.* ms  ${release}\n`));
+  for (const format of ["simple", "table", "fields"])
+    expect(await status("-w", format)).not.toMatch(/release|Portal/i);
+  expect(await status("--releases")).toMatch(new RegExp(`RELEASE\n.* ms  ${release}\n`));
   expect(JSON.parse(await status("-w=json")).members).toMatchObject([
     { release, version: "3.7.3" },
   ]);
+  isTTY = true;
   expect(await status("-w=table")).toContain(`release of default: ${release}\n`);
   const metrics = await (await fetch(`${httpUrl}/metrics`)).text();
   expect(metrics).toContain(`portal_build_info{version="${portalVersion}"} 1`);

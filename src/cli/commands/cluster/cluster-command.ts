@@ -25,7 +25,7 @@ import {
 } from "../../context/command-run.ts";
 import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
 import type { CertificateSurvey } from "./certificate-survey.ts";
-import { fetchRelease, fetchRepairReport } from "./fetch-repair-report.ts";
+import { fetchRepairReport, fetchReportAndRelease } from "./fetch-repair-report.ts";
 import { topCommand } from "./top-command.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {
@@ -38,10 +38,10 @@ export function clusterCommand(cli: Cli, program: Command): Command {
     usage: "status",
     summary: "Show each member's role, lag, database size, round-trip time and release",
     details:
-      "Discovers the members through any endpoint, then queries each one directly. LAG is the number of log entries that the member has not yet applied. RTT is the fastest of three calls from this machine. RELEASE is the program that the member runs, while the version in the first line is that of etcd's API.",
+      "Discovers the members through any endpoint, then queries each one directly. LAG is the number of log entries that the member has not yet applied. RTT is the fastest of three calls from this machine. RELEASE, which appears on a terminal and in JSON, is the program that the member runs, while the version in the first line is that of etcd's API.",
     examples: ["portal cluster status --endpoints=10.0.0.1:2379", "portal cluster status -w table"],
     action: status,
-  });
+  }).option("--releases", "show each member's release even if the output is not a terminal");
   clientCommand(cli, group, {
     usage: "health",
     summary: "Check the cluster's health and report any problems",
@@ -54,12 +54,28 @@ export function clusterCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-async function status(run: CommandRun): Promise<void> {
-  const report = await run.withClient((client) => gather(client, run));
-  const members = await Promise.all(
-    report.members.map(async (one) => ({ ...one, release: await fetchRelease(run, one) })),
+async function status(
+  run: CommandRun,
+  _args: string[],
+  flags: { readonly releases?: boolean },
+): Promise<void> {
+  // Scripts parse the table, so it has the further column only for a person or on request.
+  const showsReleases = flags.releases || run.isJson || run.cli.io.stdout.isTTY === true;
+  const releases = new Map<string, string>();
+  const report = await run.withClient((client) =>
+    gatherReport(client, endpointQuerier(run), async (endpoint) => {
+      const { repair, release } = await fetchReportAndRelease(run, endpoint, showsReleases);
+      if (release) releases.set(endpoint, release);
+      return repair;
+    }),
   );
-  await run.print(clusterStatusView({ ...report, members }));
+  const members = report.members.map((one) => ({ ...one, release: releases.get(one.endpoint) }));
+  await run.print(clusterStatusView({ ...report, members }, showsReleases));
+  const distinct = [...new Set(releases.values())].sort();
+  if (!showsReleases && distinct.length > 1)
+    run.cli.note(
+      `The members run ${distinct.join(" and ")}. --releases shows the release of each.`,
+    );
   if (report.members.every(({ status: answer }) => answer === undefined)) {
     throw new OperationError("no member responded");
   }
@@ -95,14 +111,14 @@ function unhealthy([first]: readonly HealthCheck[]): OperationError {
 function gather(
   client: Client,
   run: CommandRun,
-  survey?: CertificateSurvey,
+  survey: CertificateSurvey,
 ): Promise<ClusterReport> {
   return gatherReport(client, endpointQuerier(run), (one) => fetchAndSurvey(run, one, survey));
 }
 
 /** Runs both requests at once, so that a hung member costs only one timeout. */
-async function fetchAndSurvey(run: CommandRun, endpoint: string, survey?: CertificateSurvey) {
-  const [repair] = await Promise.all([fetchRepairReport(run, endpoint), survey?.visit(endpoint)]);
+async function fetchAndSurvey(run: CommandRun, endpoint: string, survey: CertificateSurvey) {
+  const [repair] = await Promise.all([fetchRepairReport(run, endpoint), survey.visit(endpoint)]);
   return repair;
 }
 

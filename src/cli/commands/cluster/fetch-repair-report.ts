@@ -1,6 +1,5 @@
 // Asks a member for its repair report and its release, which also works while it refuses clients.
 
-import type { MemberReport } from "../../../operations/check/cluster-report.ts";
 import { releaseInMetrics, releaseInReport } from "../../../wire/member-release.ts";
 import {
   type RepairReport,
@@ -18,15 +17,19 @@ export async function fetchRepairReport(
   return readRepairReport(get(repairReportPath));
 }
 
-/** Resolves to undefined if the member does not respond, or serves no HTTP at its client URL. */
-export async function fetchRelease(
+/**
+ * A member without a report, such as etcd, names its release only in its metrics. Both requests share
+ * one dial timeout. The release is undefined if the member serves no HTTP at `endpoint` in that time.
+ */
+export async function fetchReportAndRelease(
   run: CommandRun,
-  { repair, role, endpoint }: MemberReport,
-): Promise<string | undefined> {
-  if (repair) return releaseInReport(repair);
-  if (role === "unreachable" || role === "unstarted") return undefined;
+  endpoint: string,
+  readsMetrics: boolean,
+): Promise<{ readonly repair?: RepairReport; readonly release?: string | undefined }> {
   const get = await fetcherOf(run, endpoint);
-  return releaseInMetrics(await get("/metrics").catch(() => ""));
+  const repair = await readRepairReport(get(repairReportPath));
+  if (repair) return { repair, release: releaseInReport(repair) };
+  return readsMetrics ? { release: releaseInMetrics(await get("/metrics").catch(() => "")) } : {};
 }
 
 async function fetcherOf({ globals }: CommandRun, endpoint: string) {
@@ -34,5 +37,9 @@ async function fetcherOf({ globals }: CommandRun, endpoint: string) {
   const { fetchMetrics } = await import("../../../store/proxy/fetch-metrics.ts");
   const { loadTls } = await import("../../context/tls-files.ts");
   const tls = await loadTls(globals, [endpoint]);
-  return (path: string) => fetchMetrics(endpoint, tls, globals.dialTimeoutMs, path);
+  const deadlineMs = performance.now() + globals.dialTimeoutMs;
+  // A timeout of 0 means no limit.
+  const leftMs = () =>
+    globals.dialTimeoutMs && Math.max(1, Math.ceil(deadlineMs - performance.now()));
+  return (path: string) => fetchMetrics(endpoint, tls, leftMs(), path);
 }
