@@ -112,3 +112,18 @@ describe("a changed value", () => {
     expect(await succeed("secrets set A=2", token)).toMatch(/release command.*run of busy.job/s);
   });
 });
+
+test("every way to load a .env file warns of a reference, and keeps its text", async () => {
+  const { token } = await project("refers", web);
+  await succeed("deploy", token);
+  for (const [name, command] of [
+    ["A", "secrets import"],
+    ["B", "worker set refers --secret-file"],
+    ["C", "worker set refers --env-file"],
+  ]) {
+    const output = await succeed(`${command} -`, token, `${name}=$hunter2`);
+    expect(output).toContain(`line 1 (${name}): references`);
+    expect(output).not.toMatch(/Warning.*hunter2/);
+  }
+  expect(await secretsOf("refers")).toEqual({ A: "$hunter2", B: "$hunter2" });
+});

@@ -73,3 +73,11 @@ test("names the line of an alias without an anchor in a worker file", async () =
   await runCommandLine(["worker", "apply", "-"], io);
   expect(err()).toContain("*missing on line 2 has no anchor");
 });
+
+test("notes the lines of .env that another tool would read differently", async () => {
+  const env = { ".env": "A=$GIVEN\nB= # none\nGIVEN\nC:1" };
+  const procfile = await imported({ Procfile: "web: a", ...env });
+  expect(String(procfile.notes)).toMatch(/line 1 \(A\).*line 2 \(B\)/);
+  const compose = await imported({ "a.yml": "services:\n  a:\n    image: a", ...env });
+  expect(String(compose.notes).match(/lines? \d/g)).toEqual(["line 4", "line 2"]);
+});

@@ -12,6 +12,7 @@ import {
   type Source,
   type Variables,
 } from "../../scheduler/commands/import/draft.ts";
+import { noteEnvDifferences } from "../../scheduler/commands/import/env-differences.ts";
 import {
   noteSkippedLines,
   parseEnvFile,
@@ -66,12 +67,18 @@ export async function readEnvFiles(
 ): Promise<Variables> {
   const variables = {};
   for (const file of files) {
-    const [found, skipped] = await readFileWith(
+    const [found, skipped, differences] = await readFileWith(
       file,
       cli.io,
-      (text) => [parseEnvFile(text, plainDialect), noteSkippedLines(text)] as const,
+      (text) =>
+        [
+          parseEnvFile(text, plainDialect),
+          noteSkippedLines(text),
+          noteEnvDifferences(text),
+        ] as const,
     );
     if (skipped) cli.note(`${file}: ignored: ${skipped}`);
+    for (const note of differences) cli.note(`Warning: ${file}: ${note}`);
     Object.assign(variables, found);
   }
   return variables;

@@ -3,7 +3,8 @@
 
 import { isRecord } from "../../../base/encoding/try-parse-json.ts";
 import { atPosition, ImportError, type Positions, type Source, type Variables } from "./draft.ts";
-import { type EnvDialect, parseEnvFile, withoutEscapes } from "./env-file.ts";
+import { noteComposeDifferences } from "./env-differences.ts";
+import { type EnvDialect, noteSkippedLines, parseEnvFile, withoutEscapes } from "./env-file.ts";
 import { maxFileBytes, readDotEnv, readText } from "./files.ts";
 
 const maxDepth = 32;
@@ -11,6 +12,8 @@ const maxDepth = 32;
 export class ComposeVariables {
   /** Names of the variables that were referenced but not set. */
   readonly missing = new Set<string>();
+  /** Notes on the lines of env files that Compose would read differently. */
+  readonly notes = new Set<string>();
   /** The positions of the Compose file's values. `interpolate` adds those of its results. */
   readonly positions: Positions = new Map();
   readonly #values: Map<string, string | undefined>;
@@ -44,6 +47,9 @@ export class ComposeVariables {
       quoted: (value, before) => this.#interpolateText(withoutEscapes(value, "$$"), before),
       inherited: (name) => this.get(name),
     };
+    const skipped = noteSkippedLines(text, dialect);
+    if (skipped) this.notes.add(`ignored in ${path}: ${skipped}`);
+    for (const note of noteComposeDifferences(text)) this.notes.add(`${path}: ${note}`);
     return parseEnvFile(text, dialect, path);
   }
 

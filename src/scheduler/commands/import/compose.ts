@@ -89,6 +89,7 @@ export function importCompose(source: Source): Imported {
   const notes = [...variables.missing].map(
     (it) => `the variable ${it} is not set, so an empty string was used`,
   );
+  notes.push(...variables.notes);
   const override = source.path.replace(/(\.\w+)?$/, ".override$1");
   if (existsSync(override)) notes.push(`ignored: ${basename(override)} (${mergeHint})`);
   if (top.include) notes.push(`ignored: include (${mergeHint})`);

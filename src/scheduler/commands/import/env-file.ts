@@ -13,6 +13,18 @@ export interface EnvDialect {
   readonly inherited?: (name: string) => string | undefined;
 }
 
+/** One assignment as it is written. A line that has only a name has none of the three values. */
+export interface EnvLine {
+  readonly number: number;
+  readonly name: string;
+  /** The text between single quotes. */
+  readonly single: string | undefined;
+  /** The text between double quotes, with its escapes. */
+  readonly double: string | undefined;
+  /** The rest of the line, with its comment, if the value is not properly quoted. */
+  readonly rest: string | undefined;
+}
+
 /** The dialect of foreman and of `--env-file`. */
 export const plainDialect: EnvDialect = {
   bare: (text) => text,
@@ -33,11 +45,9 @@ const maxLinesNamed = 10;
 /** A `#` starts a comment if it follows whitespace or a closing quote. Errors name `path`. */
 export function parseEnvFile(text: string, dialect: EnvDialect, path?: string): Variables {
   const variables: Record<string, string> = Object.create(null);
-  const lineAt = lineCounter(text);
-  for (const match of text.matchAll(dotenvPattern)) {
-    const [, name = "", single, double, rest] = match;
+  for (const { number, name, single, double, rest } of envLines(text)) {
     let value = single;
-    atPosition(path && `line ${lineAt(match.index)} of ${path}`, () => {
+    atPosition(path && `line ${number} of ${path}`, () => {
       if (double !== undefined) value = dialect.quoted(double, variables);
       else if (rest !== undefined) value = parseRest(rest, dialect, variables);
     });
@@ -47,23 +57,40 @@ export function parseEnvFile(text: string, dialect: EnvDialect, path?: string): 
   return variables;
 }
 
+export function* envLines(text: string): Generator<EnvLine, void> {
+  const lineAt = lineCounter(text);
+  for (const match of text.matchAll(dotenvPattern)) {
+    const [, name = "", single, double, rest] = match;
+    yield { number: lineAt(match.index), name, single, double, rest };
+  }
+}
+
 /**
- * Returns a note about the lines that `parseEnvFile` skips in the plain dialect, if there are any.
+ * Returns a note about the lines that `parseEnvFile` skips in the dialect, if there are any.
  * The note does not quote them, because they may contain secrets.
  */
-export function noteSkippedLines(text: string): string | undefined {
+export function noteSkippedLines(text: string, dialect = plainDialect): string | undefined {
   const rest = text.replace(dotenvPattern, (all, _name, single, double, bare) =>
-    (single ?? double ?? bare) === undefined ? all : all.replace(/[^\n]+/g, ""),
+    (single ?? double ?? bare) === undefined && !dialect.inherited
+      ? all
+      : all.replace(/[^\n]+/g, ""),
   );
   const numbers = rest.split("\n").flatMap((line, at) => (/^\s*(#|$)/.test(line) ? [] : at + 1));
-  if (numbers.length === 0) return undefined;
-  const more = numbers.length > maxLinesNamed ? ` and ${numbers.length - maxLinesNamed} more` : "";
-  const lines = `${numbers.length === 1 ? "line" : "lines"} ${numbers.slice(0, maxLinesNamed).join(", ")}`;
-  return `${lines}${more} (expected NAME=value)`;
+  return numbers.length === 0 ? undefined : `${nameLines(numbers)} (expected NAME=value)`;
+}
+
+/** Returns a text such as "lines 1, 3", which names only the first lines of a long list. */
+export function nameLines(lines: readonly (number | string)[]): string {
+  const more = lines.length > maxLinesNamed ? ` and ${lines.length - maxLinesNamed} more` : "";
+  return `${lines.length === 1 ? "line" : "lines"} ${lines.slice(0, maxLinesNamed).join(", ")}${more}`;
+}
+
+export function withoutComment(rest: string): string {
+  return rest.replace(/[ \t]#.*/s, "").trim();
 }
 
 function parseRest(rest: string, dialect: EnvDialect, before: Variables): string {
-  const text = rest.replace(/[ \t]#.*/s, "").trim();
+  const text = withoutComment(rest);
   // Quotes around the whole value are removed even if it contains more of them, as JSON does.
   const [, quote, inner = ""] = /^(["'])(.*)\1$/s.exec(text) ?? [];
   if (quote === undefined) return dialect.bare(text, before);

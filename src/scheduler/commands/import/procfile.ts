@@ -5,6 +5,7 @@
 
 import { dirname, join } from "node:path";
 import { Draft, ImportError, type Imported, type Source } from "./draft.ts";
+import { noteEnvDifferences } from "./env-differences.ts";
 import { noteSkippedLines, parseEnvFile, plainDialect } from "./env-file.ts";
 import { readDotEnv, readText } from "./files.ts";
 
@@ -16,6 +17,7 @@ export function importProcfile({ path, text, env }: Source): Imported {
   const variables = parseEnvFile(envText, plainDialect);
   const skipped = noteSkippedLines(envText);
   if (skipped) notes.push(`ignored in .env: ${skipped}`);
+  notes.push(...noteEnvDifferences(envText).map((note) => `.env: ${note}`));
   const base = variables.PORT || env.PORT || 5000;
   const firstPort = Number(base);
   if (!Number.isInteger(firstPort))
