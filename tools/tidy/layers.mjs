@@ -286,6 +286,7 @@ export const packageOwners = {
   "@peculiar/x509": ["store/config"],
   "reflect-metadata": ["store/config"],
   yaml: [
+    "operations/key-files",
     "store/config",
     "scheduler/commands/app-file",
     "scheduler/commands/import",

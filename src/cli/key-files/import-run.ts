@@ -13,12 +13,7 @@ import {
   describeResult,
   keyCount,
 } from "../../operations/key-files/import-report.ts";
-import {
-  checkFileSize,
-  ImportError,
-  type KeyFile,
-  parseKeyFile,
-} from "../../operations/key-files/key-file.ts";
+import { checkFileSize, ImportError, type KeyFile } from "../../operations/key-files/key-file.ts";
 import {
   applyImport,
   type ImportPlan,
@@ -26,6 +21,7 @@ import {
   planImport,
 } from "../../operations/key-files/key-import.ts";
 import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
+import { parseImportFile, type SettingsFormat } from "../../operations/key-files/settings-file.ts";
 import { StoreTarget } from "../../operations/key-files/store-target.ts";
 import { type Cli, type CommandRun, confirm, singleArgument } from "../context/command-run.ts";
 import { withProgress } from "../context/progress-bar.ts";
@@ -33,6 +29,7 @@ import { CommandError, ExitCode } from "../terminal/exit-code.ts";
 import { onInterrupt } from "../terminal/interrupt.ts";
 
 export interface ImportFlags {
+  readonly format?: SettingsFormat;
   readonly dryRun?: boolean;
   readonly prefix?: string;
   readonly destPrefix?: string;
@@ -50,7 +47,8 @@ export async function runImport(run: CommandRun, args: string[], flags: ImportFl
   const path = singleArgument(args, "import needs one file", "pass - to read standard input");
   const { cli } = run;
   try {
-    const file = await readKeyFile(cli, path);
+    const file = await readKeyFile(cli, path, flags);
+    if (file.isSettings) checkSettingsPrefixes(cli, file, flags);
     for (const warning of file.warnings) cli.note(`Warning: ${warning}`);
     await run.withClient((client) => importFile(cli, client, file, flags, path !== "-"));
   } catch (error) {
@@ -59,13 +57,28 @@ export async function runImport(run: CommandRun, args: string[], flags: ImportFl
   }
 }
 
-async function readKeyFile(cli: Cli, path: string): Promise<KeyFile> {
+/** Settings have no prefix of their own, which invites two mistakes. */
+function checkSettingsPrefixes(cli: Cli, file: KeyFile, flags: ImportFlags): void {
+  const { prefix = "", destPrefix = "" } = flags;
+  const selected = utf8ByteString(prefix);
+  if (!file.entries.some(({ key }) => key.startsWith(selected))) {
+    throw new ImportError(
+      `No key in the file starts with "${prefix}". To store the settings under that prefix, pass it as --dest-prefix.`,
+    );
+  }
+  if (prefix === "" && /[\p{L}\p{N}]$/u.test(destPrefix)) {
+    const example = destPrefix + excerpt(file.entries[0]?.key ?? "");
+    cli.note(`Warning: --dest-prefix does not end with "/", so keys are named like ${example}.`);
+  }
+}
+
+async function readKeyFile(cli: Cli, path: string, { format }: ImportFlags): Promise<KeyFile> {
   const name = path === "-" ? "standard input" : path;
   const bytes = await readBytes(cli, path, name).catch((error: unknown) => {
     if (error instanceof ImportError) throw error;
     throw new OperationError(`cannot read ${name}: ${errorText(error)}`);
   });
-  return parseKeyFile(bytes, name);
+  return parseImportFile(bytes, name, format);
 }
 
 async function readBytes(cli: Cli, path: string, name: string): Promise<Uint8Array> {

@@ -107,3 +107,12 @@ test("leaves out stored code unless the flag or the prefix asks for it", async (
   await client.put("scheduler/workers/later", "x");
   expect(await keysOf("sched", "--rev", `${revision}`)).toEqual([all[0], all[2]]);
 });
+
+test("imports settings under a prefix, and explains mistaken prefixes", async () => {
+  const load = (...flags: string[]) => run(["import", "-", "--format=env", ...flags], "A=$B");
+  expect((await load("--prefix", "own/")).err).toContain("--dest-prefix");
+  expect((await load("--dest-prefix", "own", "--dry-run")).err).toContain("ownA");
+  expect((await load("--dest-prefix", "own/")).err).toContain("line 1 (A): references");
+  expect((await client.get("own/A"))?.text).toBe("$B");
+  expect((await load("--dest-prefix", "own/")).out).toContain("1 identical");
+});

@@ -26,12 +26,17 @@ export interface KeyFile {
   readonly entries: readonly FileEntry[];
   /** Sentences about information in the file that an import discards. */
   readonly warnings: readonly string[];
+  /** True if the keys come from an application's settings instead of an export. */
+  readonly isSettings?: boolean;
 }
 
 /** A file or a choice of prefixes that cannot be imported. Nothing has been written. */
 export class ImportError extends Error {
   override readonly name = "ImportError";
 }
+
+/** The file has none of the marks of an export, so it may be valid in another format. */
+export class NotAnExportError extends ImportError {}
 
 type Fields = Readonly<Record<string, unknown>>;
 type Entry = Omit<FileEntry, "line">;
@@ -40,6 +45,15 @@ type ReadEntries = (read: (fields: Fields) => Entry) => FileEntry[];
 const entryFields = new Set(["key", "keyBase64", "value", "valueBase64", "leased"]);
 const unknownFormat =
   "it was not written by `portal export`, `etcdctl get -w json` or `consul kv export`";
+
+/** An export has one of these marks even if it is damaged elsewhere. */
+const exportMarks = [
+  /"format"\s*:\s*"portal-keys"/,
+  /"header"\s*:\s*\{\s*"(cluster_id|member_id|revision|raft_term)"/,
+  /"keys"\s*:\s*\[\s*\{\s*"key(Base64)?"/,
+  /"kvs"\s*:\s*\[/,
+  /^\s*\[(\s*\]|.*?"flags"\s*:)/s,
+];
 
 /** Throws an ImportError if a file of this size is too large. Call it before reading the file. */
 export function checkFileSize(bytes: number, name: string): void {
@@ -56,17 +70,28 @@ export function parseKeyFile(bytes: Uint8Array, name: string): KeyFile {
   try {
     text = decodeTextFile(bytes, name);
   } catch (error) {
-    throw new ImportError((error as Error).message);
+    throw new ImportError((error as Error).message, { cause: error });
   }
   try {
     if (!/\S/.test(text)) throw new FormatError("it is empty");
-    return parseText(text);
+    const file = parseText(text);
+    // Settings with a section named "header" would otherwise pass for an empty reply from etcd.
+    if (file.entries.length === 0 && !resemblesExport(text)) throw new FormatError(unknownFormat);
+    return file;
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
-    throw new ImportError(
-      `Cannot import ${name}: ${error.message}. Correct the file, or export the keys again.`,
-    );
+    const problem = `Cannot import ${name}: ${error.message}.`;
+    const remedy = "Correct the file, or export the keys again.";
+    if (!/\S/.test(text)) throw new ImportError(`${problem} ${remedy}`);
+    const other =
+      "If it holds plain settings, run `portal import` with --format json, yaml or env.";
+    if (resemblesExport(text)) throw new ImportError(`${problem} ${remedy} ${other}`);
+    throw new NotAnExportError(`${problem} ${other}`);
   }
+}
+
+function resemblesExport(text: string): boolean {
+  return /^\s*[[{]/.test(text) && exportMarks.some((mark) => mark.test(text));
 }
 
 function parseText(text: string): KeyFile {
@@ -177,7 +202,8 @@ function stringField(fields: Fields, name: string): string {
   throw new FormatError(text === undefined ? `has no "${name}"` : `needs a string for "${name}"`);
 }
 
-function sortedWithoutDuplicates(entries: FileEntry[]): FileEntry[] {
+/** Sorts the entries in place. Throws a FormatError if a key occurs twice. */
+export function sortedWithoutDuplicates(entries: FileEntry[]): FileEntry[] {
   entries.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
   for (let at = 1; at < entries.length; at++) {
     const [first, second] = [entries[at - 1] as FileEntry, entries[at] as FileEntry];
