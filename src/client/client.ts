@@ -395,19 +395,32 @@ function tokenSource(
   credentialRules.read(credentials);
   const refuse = () => Promise.reject(invalidArgument("Cannot log in: set auth.token to a string"));
   if ("token" in credentials) return new TokenSource(async () => credentials.token ?? refuse());
-  const logIn = (leftMs: number, signal?: AbortSignal): Promise<{ token: string }> => {
+  const logIn = (
+    user: typeof credentials,
+    leftMs: number,
+    signal?: AbortSignal,
+  ): Promise<{ token: string }> => {
     const deadlineMs = systemClock.now() + leftMs;
     const limits = { timeoutMs: Math.max(1, leftMs), ...(signal && { signal }) };
-    const send = () => transport.auth.authenticate(credentials, limits);
+    const send = () => transport.auth.authenticate(user, limits);
     const tracking = { patienceMs: patienceFor(leftMs), onLeft: () => "race" as const };
     return (transport.failover?.track(send, tracking) ?? send()).catch((error: unknown) => {
       if (!(error instanceof OpenAttempt)) throw error;
-      return error.race((decided) => logIn(deadlineMs - systemClock.now(), decided), signal);
+      return error.race((decided) => logIn(user, deadlineMs - systemClock.now(), decided), signal);
     });
+  };
+  // A password that comes from a file or a Kubernetes Secret often has the file's final line break.
+  // It is sent unchanged first, because the user may have been created with the same text.
+  const retryTrimmed = (error: unknown) => {
+    const isRefused =
+      error instanceof StatusError && error.message === EtcdErrors.authFailed.message;
+    if (!isRefused || !/[\r\n]$/.test(credentials.password)) throw error;
+    const password = String(credentials.password).replace(/[\r\n]+$/, "");
+    return logIn({ name: credentials.name, password }, timeoutMs);
   };
   return new TokenSource(async () => {
     try {
-      return (await logIn(timeoutMs)).token;
+      return (await logIn(credentials, timeoutMs).catch(retryTrimmed)).token;
     } catch (error) {
       const isAuthDisabled =
         error instanceof StatusError && error.message === EtcdErrors.authNotEnabled.message;

@@ -80,13 +80,14 @@ export class RootUser {
 }
 
 /**
- * Rejects with a ConfigError if the file holds no usable password. A final line break is refused
- * rather than trimmed, because clients that get the same Secret as a variable would send it.
+ * Rejects with a ConfigError if the file holds no usable password. Line breaks at its end are not
+ * part of the password.
  */
 export async function readRootPassword(file: string): Promise<string> {
-  const password = await readFile(file, "utf8").catch((error: unknown) => {
+  const text = await readFile(file, "utf8").catch((error: unknown) => {
     throw new ConfigError(`cannot read the password of root: ${describeReadError(error, file)}`);
   });
+  const password = text.replace(/[\r\n]+$/, "");
   const problem = problemOf(password);
   if (problem === undefined) return password;
   throw new ConfigError(`the password of root in ${file} ${problem}`, {

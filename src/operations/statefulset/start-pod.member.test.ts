@@ -313,9 +313,9 @@ describe("the pods of a StatefulSet", () => {
     const log = () => set.logOf(0) + set.logOf(1);
     expect(log()).not.toMatch(/enabled authentication|changed the password/);
 
-    await setPassword("rotated-secret\n");
+    await setPassword("rotated-secret\nsecond line");
     await expect.poll(log).toContain("contains a line break");
-    await setPassword("rotated-secret");
+    await setPassword("rotated-secret\r\n");
     await hasKey(1, "rotated-secret");
     expect(log()).not.toContain("rotated-secret");
   });

@@ -23,6 +23,18 @@ async function run(line: string, answer?: string) {
   return { exitCode, out: out(), err: err() };
 }
 
+test("a password may end with a line break, whether or not the stored one does", async () => {
+  await using own = await Portal.start({ memory: true, flags: { "bcrypt-cost": "4" } });
+  const exitCodeOf = async (line: string) =>
+    (await run(`${line} --endpoints=${own.endpoints}`)).exitCode;
+  const setup = ["user add root:plum", "user add ann:pear\n", "user grant-role ann root"];
+  for (const line of [...setup, "auth enable"]) expect(await exitCodeOf(line)).toBe(0);
+  for (const user of ["root:plum\n", "root:plum\r\n", "ann:pear\n"])
+    expect(await exitCodeOf(`get a --user ${user}`)).toBe(0);
+  for (const user of ["root:pear\n", "ann:pear"])
+    expect(await exitCodeOf(`get a --user ${user}`)).not.toBe(0);
+});
+
 test("auth enable lists the clients that will lose access, and does not prompt in a script", async () => {
   const { client } = portal;
   const comesAs = { known: "user root", anonymous: "", deleted: "user ann", released: undefined };
