@@ -138,14 +138,24 @@ function report(cli: Cli, error: unknown): number {
       : suggestion.join(" ").replace(/^\(|\)$/g, "");
     const aboutDash = "put '--' before a key or value that starts with '-'";
     const aboutCommand = dashed && hintForCommand(cli.argv, dashed[1] as string);
+    const aboutOutput = dashed && hintForOutput(dashed[1] as string, hint);
     printError(
       message,
-      aboutCommand || hint || (dashed ? aboutDash : "`portal --help` lists all commands"),
+      aboutCommand ||
+        aboutOutput ||
+        hint ||
+        (dashed ? aboutDash : "`portal --help` lists all commands"),
     );
     return ExitCode.error;
   }
   printError(error instanceof Error ? (error.stack ?? error.message) : String(error));
   return ExitCode.error;
+}
+
+/** Returns a hint for the flags with which other tools select their output format. */
+function hintForOutput(flag: string, suggestion: string): string | undefined {
+  if (!/^(-o(json|yaml|wide)?|--(json|yaml|output|format))(=|$)/.test(flag)) return undefined;
+  return `${suggestion} -w selects the output format, as in \`-w json\``.trim();
 }
 
 /**

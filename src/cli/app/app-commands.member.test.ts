@@ -136,6 +136,21 @@ describe("an app with several processes", () => {
     expect(await fail("start")).toContain("portal server");
   });
 
+  test("logs accepts the names that status prints, and prefers the app's own processes", async () => {
+    const { token } = await deployed("named");
+    for (const name of ["mailer", "apart"]) await succeed(`worker create ${name} -- a`);
+    expect(await fail("logs mailer")).toMatch(/--app mailer.*"named.mailer" has no log/s);
+    expect(await fail("logs apart")).toContain('"apart" has no log');
+    expect(await fail("logs apart --app named")).toContain('has no process "apart"');
+    expect(await fail("logs apart", token)).toContain('has no process "apart"');
+    expect(await fail("logs web/7", token)).toContain("no instance named/7");
+    process.chdir(root);
+    expect(await fail("logs named")).toContain('"named" has no log');
+    expect(await fail("logs named.mailer")).toContain('"named.mailer" has no log');
+    expect(await fail("logs named/7")).toContain("no instance named/7");
+    expect(await fail("logs named.typo")).toContain("portal status");
+  });
+
   test("does not start before its first deploy", async () => {
     const { token } = await project("unborn", web);
     await succeed("secrets set KEY=value", token);

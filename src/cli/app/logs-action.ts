@@ -6,6 +6,7 @@ import { buildSlot, releaseSlot } from "../../scheduler/shared/model/names.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { type LogFlags, printLogs } from "../worker/observe-actions.ts";
 import { type AppFlags, appNameOf } from "./find-app.ts";
+import { selectLogs } from "./select-logs.ts";
 
 export interface AppLogFlags extends AppFlags, LogFlags {
   readonly build?: boolean;
@@ -14,7 +15,10 @@ export interface AppLogFlags extends AppFlags, LogFlags {
 
 export async function logs(run: CommandRun, words: string[], flags: AppLogFlags): Promise<void> {
   if (words.length + Number(!!flags.build) + Number(!!flags.release) > 1) {
-    throw new UsageError("specify only one process, --build or --release", "portal logs web");
+    throw new UsageError(
+      "specify only one process, --build or --release",
+      "`portal logs web` shows a process, and `portal logs --app APP --build` a build",
+    );
   }
   if (flags.requests && (flags.build || flags.release)) {
     throw new UsageError(
@@ -22,9 +26,12 @@ export async function logs(run: CommandRun, words: string[], flags: AppLogFlags)
       "portal logs --requests",
     );
   }
-  const app = await appNameOf(run, flags);
+  const [word] = words;
+  if (word !== undefined)
+    return printLogs(run, (store) => selectLogs(run, store, word, flags), flags);
+  const name = await appNameOf(run, flags);
   if (flags.build || flags.release) {
-    return printLogs(run, app, { slot: flags.build ? buildSlot : releaseSlot }, flags);
+    return printLogs(run, () => ({ name, slot: flags.build ? buildSlot : releaseSlot }), flags);
   }
-  await printLogs(run, app, { app: true, process: words[0] }, { ...flags, failures: true });
+  await printLogs(run, () => ({ name, app: true, failures: true }), flags);
 }

@@ -4,7 +4,7 @@ import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { noSuchApp } from "../../scheduler/commands/view/app-view.ts";
 import { type Changed, restartWorker } from "../../scheduler/shared/changes/worker-changes.ts";
 import { prefixes } from "../../scheduler/shared/model/keys.ts";
-import { appOf, isOneOffName } from "../../scheduler/shared/model/names.ts";
+import { appOf, isName, isOneOffName } from "../../scheduler/shared/model/names.ts";
 import { isPlaceholder } from "../../scheduler/shared/model/processes.ts";
 import { type WorkerRecord, workerRecordSchema } from "../../scheduler/shared/model/records.ts";
 import { recordsUnder } from "../../scheduler/shared/store/record.ts";
@@ -22,7 +22,7 @@ export const start = settingStopped(false);
 
 /** Restarts the services that are running. Jobs do not run again. */
 export async function restart(run: CommandRun, words: string[], flags: Flags): Promise<void> {
-  rejectArguments(words, hintFor("restart"));
+  rejectArguments(words, hintFor("restart", words));
   const app = await appNameOf(run, flags);
   await withAuthor(run, async (author) => {
     const changes: [Changed, string][] = [];
@@ -39,7 +39,10 @@ export async function restart(run: CommandRun, words: string[], flags: Flags): P
 function settingStopped(stopped: boolean) {
   return async (run: CommandRun, words: string[], flags: Flags): Promise<void> => {
     const aboutPrograms = "`portal worker create NAME -- COMMAND` runs a new program";
-    rejectArguments(words, stopped ? hintFor("stop") : `${hintFor("start")}; ${aboutPrograms}`);
+    rejectArguments(
+      words,
+      stopped ? hintFor("stop", words) : `${hintFor("start", words)}; ${aboutPrograms}`,
+    );
     const app = await appNameOf(run, flags).catch((error: unknown) => {
       if (stopped || !(error instanceof UsageError)) throw error;
       throw new UsageError(error.message, `${error.hint}; \`portal server\` starts the store`);
@@ -50,8 +53,16 @@ function settingStopped(stopped: boolean) {
   };
 }
 
-function hintFor(action: string): string {
-  return `\`portal ${action} --app APP\` acts on an app, and \`portal worker ${action} APP.NAME\` on one process`;
+/** Ends with the command for the argument, read as a name from `portal status`. */
+function hintFor(action: string, [word = ""]: readonly string[]): string {
+  const rule = `\`portal ${action} --app APP\` acts on an app, and \`portal worker ${action} APP.NAME\` on one process`;
+  const [name = "", slot] = word.split("/");
+  if (!isName(name)) return rule;
+  if (slot && action === "restart")
+    return `${rule}; for the instance ${word}, run \`portal worker restart ${word}\``;
+  if (word === appOf(name))
+    return `${rule}; for the app ${name}, run \`portal ${action} --app ${name}\``;
+  return `${rule}; for the process ${name}, run \`portal worker ${action} ${name}\``;
 }
 
 /** Warns of the workers APP.NAME that were deployed separately, because the command skips them. */

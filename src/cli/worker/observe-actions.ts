@@ -13,6 +13,7 @@ import { maxLines } from "../../scheduler/commands/monitoring/read-log.ts";
 import { readAgentUsage, readWorkerUsage } from "../../scheduler/commands/monitoring/read-usage.ts";
 import type { UsageSpan } from "../../scheduler/shared/model/agent-requests.ts";
 import { check } from "../../scheduler/shared/model/check.ts";
+import type { Store } from "../../scheduler/shared/store/store.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { plainTable, type Screen } from "../output/plain-table.ts";
 import { onInterrupt } from "../terminal/interrupt.ts";
@@ -43,14 +44,17 @@ export interface UsageFlags {
 
 export async function logs(run: CommandRun, words: string[], flags: LogFlags): Promise<void> {
   const [name = "", slot] = onlyName(words, "worker", "portal worker logs demo").split("/");
-  await (flags.list ? listLogs(run, name) : printLogs(run, name, { slot }, flags));
+  await (flags.list ? listLogs(run, name) : printLogs(run, () => ({ name, slot }), flags));
 }
 
-/** Prints the logs of the worker `name`, or with `app` those of the app's processes. */
+/** Selects the logs of the worker `name`, or with `app` those of the app's processes. */
+export interface LogSelection extends Pick<LogsQuery, "slot" | "app" | "process" | "failures"> {
+  readonly name: string;
+}
+
 export async function printLogs(
   run: CommandRun,
-  name: string,
-  choice: Pick<LogsQuery, "slot" | "app" | "process">,
+  select: (store: Store) => LogSelection | Promise<LogSelection>,
   flags: LogFlags,
 ): Promise<void> {
   const { follow = false, lines = 0, agent, stdout = false, stderr = false } = flags;
@@ -69,11 +73,12 @@ export async function printLogs(
     const range = rangeOf(flags, Date.now());
     // Visitors can influence a log, and a terminal obeys sequences that set its clipboard or type text.
     const decoder = run.cli.io.stdout.isTTY ? new StringDecoder() : undefined;
+    const { name, ...choice } = await select(store);
     for await (const chunk of queryLogs(store, name, {
-      ...choice,
       agent,
       requests,
       failures,
+      ...choice,
       json: run.isJson,
       follow,
       ...range,

@@ -7,10 +7,12 @@ import type { PutOptions } from "../../../client/kv/write-requests.ts";
 import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
 import { putView } from "../../output/kv-views.ts";
 import { readAll } from "../../terminal/cli-io.ts";
-import { parseHexId } from "../../text/parse-number.ts";
+import { parseDurationMs, parseHexId } from "../../text/parse-number.ts";
 
 export interface PutFlags {
   readonly lease: string;
+  /** The time to live in milliseconds. */
+  readonly ttl?: number;
   readonly prevKv?: boolean;
   readonly ignoreValue?: boolean;
   readonly ignoreLease?: boolean;
@@ -21,6 +23,7 @@ const usageMessage = "put command needs 1 argument and input from stdin or 2 arg
 export function addPutFlags(command: Command): Command {
   return command
     .option("--lease <id>", "hexadecimal ID of the lease to attach the key to", "0")
+    .option("--ttl <duration>", "delete the key after this time, such as 60s or 2h", parseTtlMs)
     .option("--prev-kv", "print the previous key and value")
     .option("--ignore-value", "keep the current value, e.g. to change only the lease")
     .option("--ignore-lease", "keep the current lease");
@@ -41,6 +44,7 @@ export function putCommand(cli: Cli, program: Command): Command {
     examples: [
       "portal put greeting hello",
       "portal put config < config.json",
+      "portal put session/42 alive --ttl 60s",
       "portal put session/42 alive --lease 694d5765fc71500b",
       "portal put -- greeting --hello",
     ],
@@ -70,12 +74,25 @@ export function putOptions(args: readonly Bytes[], flags: PutFlags): PutOptions 
   if (flags.ignoreValue && args.length > 1) {
     throw new UsageError("put command needs only 1 argument when 'ignore-value' is set");
   }
+  const lease = parseHexId("lease ID", flags.lease);
+  if (flags.ttl !== undefined && (lease !== 0n || flags.ignoreLease)) {
+    throw new UsageError(
+      "--ttl cannot be combined with --lease or --ignore-lease",
+      "--ttl gives the key a new lease, so pass only one of them",
+    );
+  }
   return {
-    lease: parseHexId("lease ID", flags.lease),
+    ...(flags.ttl === undefined ? { lease } : { ttlMs: flags.ttl }),
     prevKv: flags.prevKv ?? false,
     ignoreValue: flags.ignoreValue ?? false,
     ignoreLease: flags.ignoreLease ?? false,
   };
+}
+
+function parseTtlMs(text: string): number {
+  const ttlMs = parseDurationMs(text);
+  if (ttlMs) return ttlMs;
+  throw new UsageError(`--ttl: "${text}" is not a positive duration`, "e.g. 60s, 1h30m or 48h");
 }
 
 async function valueFromStdin(run: CommandRun): Promise<Uint8Array> {

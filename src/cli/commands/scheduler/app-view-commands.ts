@@ -20,7 +20,10 @@ export function statusCommand(cli: Cli, program: Command): Command {
 export function logsCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
     usage: "logs [process]",
-    arguments: { process: "show only this process of portal.yaml, such as web" },
+    arguments: {
+      process:
+        "a process of portal.yaml, such as web, or an app, process or instance from `portal status`",
+    },
     summary: "Show an app's output and failed requests, merged in time order",
     examples: [
       "portal logs --follow",

@@ -60,9 +60,19 @@ export function chooseProcesses(cluster: ClusterState, app: string, process?: st
   const workers = workersOfApp(cluster, app);
   if (workers.length === 0) throw noSuchApp(app);
   if (process === undefined) return workers;
-  const names = [`${app}.${process}`, process, process === "web" ? app : undefined];
-  const worker = names.find((it) => it && workers.includes(it));
+  const worker = findProcess(cluster, app, process);
   if (worker) return [worker];
   const hint = `its processes are ${workers.join(", ")}`;
   throw new ControlError("not-found", `"${app}" has no process "${process}"`, { hint });
+}
+
+/** Returns the worker of one of the app's processes, which may be given by its short or full name. */
+export function findProcess(
+  cluster: ClusterState,
+  app: string,
+  process: string,
+): string | undefined {
+  const workers = workersOfApp(cluster, app);
+  const names = [`${app}.${process}`, process, process === "web" ? app : undefined];
+  return names.find((it) => it && workers.includes(it));
 }
