@@ -47,3 +47,12 @@ portal_slow_requests_total{cause="wal-sync",during="flush"} ${slow}
     ["slow wal-sync", 4],
   ]);
 });
+
+test("pauses that began before the earlier reading fill at most the interval", () => {
+  const paused = (seconds: number) => `portal_pause_seconds_total{cause="peer"} ${3 * seconds}
+portal_pause_seconds_total{cause="gc"} ${seconds}
+portal_slow_requests_total{cause="gc",during="none"} ${10 * seconds}
+`;
+  const sample = sampleBetween(readMetrics(paused(0), 0), readMetrics(paused(1), 2_000));
+  expect(sample).toMatchObject({ "paused peer": 0.75, "paused gc": 0.25, "slow gc": 5 });
+});

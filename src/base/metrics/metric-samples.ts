@@ -132,7 +132,7 @@ export function sampleBetween(before: Reading | undefined, now: Reading): Metric
     isRequests ? rounded((buckets.get(Number.POSITIVE_INFINITY) ?? 0) / seconds) : null;
   const causes = [...now.values.keys()].filter((name) => !scalarMetrics.has(name) && rate(name));
   return {
-    ...Object.fromEntries(causes.map((field) => [field, rate(field)])),
+    ...withinInterval(causes.map((field) => [field, rate(field) ?? 0])),
     reads: perSecond(reads),
     writes: perSecond(writes),
     readMs99: milliseconds(quantile(reads, 0.99)),
@@ -168,6 +168,21 @@ export function quantile(buckets: Buckets, share: number): number | undefined {
     [lower, countBelow] = [bound, count];
   }
   return lower;
+}
+
+/**
+ * A member may count a pause only once it has ended, so a counter's growth can include time before the
+ * earlier reading. Pauses never overlap, so any excess over the interval is such time, and is left out.
+ */
+function withinInterval(rates: readonly (readonly [string, number])[]): Record<CauseField, number> {
+  const isPause = (field: string) => field.startsWith("paused ");
+  const total = rates.reduce((sum, [field, rate]) => sum + (isPause(field) ? rate : 0), 0);
+  return Object.fromEntries(
+    rates.map(([field, rate]) => [
+      field,
+      isPause(field) && total > 1 ? rounded(rate / total) : rate,
+    ]),
+  );
 }
 
 function between(before: Buckets, now: Buckets): Buckets {

@@ -12,6 +12,7 @@ import {
 } from "../../base/metrics/metric-samples.ts";
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
 import { systemClock, type Timer } from "../../io/time/clock.ts";
+import { isAuthError } from "../../scheduler/shared/store/auth-errors.ts";
 import { releaseInMetrics, releaseInReport } from "../../wire/member-release.ts";
 import {
   describeDamage,
@@ -43,6 +44,8 @@ interface MonitoredMember {
   readonly client: Client;
   status?: MemberStatus | undefined;
   problem?: string | undefined;
+  /** The token of the last poll, if the member refused it. */
+  refusedToken?: string | undefined;
   reading?: Reading | undefined;
   repair?: RepairReport | undefined;
   release?: string | undefined;
@@ -89,7 +92,7 @@ export class ClusterMonitor {
    */
   async view(token: string, after: number, viewer = this.#client): Promise<ClusterView> {
     // A serializable read needs only one member, so the page works while there is no leader.
-    const [{ header, members }] = await Promise.all([
+    const [{ header, members }, ownStatus] = await Promise.all([
       viewer.cluster.memberList({ token, serializable: true }),
       // This call authenticates the caller, because the member list does not require a valid token.
       viewer.maintenance.status({ token }),
@@ -97,8 +100,11 @@ export class ClusterMonitor {
     this.#token = token;
     this.#lastViewedMs = systemClock.now();
     await this.#syncMembers(members);
-    if (!this.#timer) await this.#poll();
+    // A poll that is in flight may still use the previous token or list of members.
+    if (this.#needsPoll(token)) await this.#round;
+    if (this.#needsPoll(token)) await this.#poll();
     const monitored = [...this.#members.values()];
+    const leader = leaderOf([ownStatus, ...monitored.flatMap(({ status }) => status ?? [])]);
     return {
       clusterId: idText(header.clusterId),
       revision: Math.max(
@@ -106,7 +112,7 @@ export class ClusterMonitor {
         ...monitored.map(({ status }) => status?.header.revision ?? 0),
       ),
       members: monitored
-        .map((one) => memberView(one, monitored))
+        .map((one) => memberView(one, monitored, leader))
         .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true })),
       alarms: alarmsOf(monitored),
       intervalMs,
@@ -174,7 +180,15 @@ export class ClusterMonitor {
     }
   }
 
+  /** A poll that failed with another token, such as an expired one, says nothing about a member. */
+  #needsPoll(token: string): boolean {
+    const isUnknown = ({ status, problem, refusedToken = token }: MonitoredMember) =>
+      !status && (problem === undefined || refusedToken !== token);
+    return !this.#timer || [...this.#members.values()].some(isUnknown);
+  }
+
   #poll(): Promise<void> {
+    this.#timer?.cancel();
     // The poll is shared by all viewers, so it must not inherit the context of the request that
     // started it.
     this.#round ??= inRootContext(() => this.#pollAll()).finally(() => {
@@ -219,6 +233,12 @@ export class ClusterMonitor {
     return readRepairReport(this.#fetchText(`${this.#metricsUrl(endpoint)}/repair`, pollTimeoutMs));
   }
 
+  /** Notes when the text arrives. Waiting for the poll's other requests first would distort all rates. */
+  async #fetchMetrics(url: string): Promise<{ text: string; atMs: number }> {
+    const text = await this.#fetchText(url, pollTimeoutMs);
+    return { text, atMs: systemClock.now() };
+  }
+
   #metricsUrl(endpoint: string): string {
     const scheme = /^https?:/.test(endpoint) ? "" : this.#client.tls ? "https://" : "http://";
     return `${scheme}${endpoint.replace(/\/$/, "")}/metrics`;
@@ -232,18 +252,20 @@ export class ClusterMonitor {
       monitored.client.maintenance.status(options),
       pages[0] === undefined
         ? Promise.reject(new Error("the member has no client URL"))
-        : this.#fetchText(pages[0], pollTimeoutMs),
+        : this.#fetchMetrics(pages[0]),
     ]);
     monitored.repair = await repair;
     monitored.release = monitored.repair
       ? releaseInReport(monitored.repair)
-      : releaseInMetrics(metrics.status === "fulfilled" ? metrics.value : "");
+      : releaseInMetrics(metrics.status === "fulfilled" ? metrics.value.text : "");
     monitored.status = status.status === "fulfilled" ? status.value : undefined;
     monitored.problem =
       status.status === "fulfilled" ? undefined : String((status.reason as Error).message);
+    monitored.refusedToken =
+      status.status === "rejected" && isAuthError(status.reason) ? options.token : undefined;
     monitored.reading =
       metrics.status === "fulfilled" && !isRepairing(monitored.repair)
-        ? readMetrics(metrics.value, systemClock.now())
+        ? readMetrics(metrics.value.text, metrics.value.atMs)
         : undefined;
   }
 }
@@ -271,21 +293,28 @@ function maxAppliedIndex(all: readonly MonitoredMember[]): number {
   return Math.max(0, ...all.map(({ status }) => status?.raftAppliedIndex ?? 0));
 }
 
-function memberView(monitored: MonitoredMember, all: readonly MonitoredMember[]): MemberView {
+/**
+ * Returns the leader of the highest term, if any member knows one. A partitioned member may still report
+ * an earlier leader, or none.
+ */
+function leaderOf(statuses: readonly MemberStatus[]): bigint | undefined {
+  const term = Math.max(...statuses.map(({ raftTerm }) => raftTerm));
+  return statuses.find(({ raftTerm, leader }) => raftTerm === term && leader)?.leader;
+}
+
+function memberView(
+  monitored: MonitoredMember,
+  all: readonly MonitoredMember[],
+  leader: bigint | undefined,
+): MemberView {
   const { member, status, problem, repair, release } = monitored;
-  // Trust the member with the highest term about the leader, because a partitioned member may still
-  // report an old one.
-  const latest = all.reduce<MemberStatus | undefined>(
-    (best, { status }) => (status && status.raftTerm >= (best?.raftTerm ?? 0) ? status : best),
-    undefined,
-  );
   return {
     id: idText(member.id),
     name: member.name,
     clientUrls: member.clientUrls,
     peerUrls: member.peerUrls,
     isLearner: member.isLearner,
-    isLeader: latest !== undefined && latest.leader === member.id,
+    isLeader: leader === member.id,
     ...(problem !== undefined && { problem }),
     ...(repair && { repair }),
     ...(release && { release }),
