@@ -13,6 +13,7 @@ import { ClusterState, clusterStatePrefixes } from "../../planner/state/cluster-
 import { prefixes } from "../../shared/model/keys.ts";
 import { isAuthError } from "../../shared/store/auth-errors.ts";
 import type { KeyChange, Store } from "../../shared/store/store.ts";
+import { StoreProbe } from "./store-probe.ts";
 
 export interface FeedReader {
   send(text: string): void;
@@ -65,6 +66,7 @@ class WatchFeed {
   readonly readers = new Set<FeedReader>();
   readonly #clock: Clock;
   readonly #view: LiveView;
+  readonly #probe: StoreProbe;
   readonly #cluster = new ClusterState();
   readonly #workers = new Set<string>();
   readonly #agents = new Set<string>();
@@ -81,6 +83,7 @@ class WatchFeed {
 
   constructor(store: Store, clock: Clock) {
     this.#clock = clock;
+    this.#probe = new StoreProbe(store, clock);
     this.#heartbeatAt = clock.now();
     const onChange = (changes: readonly KeyChange[]) => this.#onChanges(changes);
     const watched = [...clusterStatePrefixes, prefixes.events];
@@ -176,7 +179,8 @@ class WatchFeed {
       for (const reader of this.readers) reader.end();
       return;
     }
-    const isConnected = failure === undefined;
+    if (this.#isReady) this.#probe.poll();
+    const isConnected = (failure ?? this.#probe.failure) === undefined;
     if (isConnected !== this.#isConnected) {
       this.#isConnected = isConnected;
       this.#send(this.#connection());
@@ -187,7 +191,7 @@ class WatchFeed {
   }
 
   #connection(): string {
-    const { failure } = this.#view;
+    const failure = this.#view.failure ?? this.#probe.failure;
     const text = failure instanceof Error ? failure.message : "";
     return message("store", { connected: this.#isConnected, message: text });
   }
