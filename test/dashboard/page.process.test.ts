@@ -261,6 +261,67 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     }
   });
 
+  test("shows one banner on every page while the data is stale, and then removes it", async () => {
+    const page = await open("workers");
+    const json = { code: "unavailable", message: "timed out" };
+    await page.route(/\/api\/cluster/, (route) => route.fulfill({ status: 503, json }));
+    const banner = /^The data has been stale since .*\d\d:\d\d.* The store is unavailable/;
+    for (const name of ["Workers", "Cluster"]) {
+      await page.getByRole("link", { name, exact: true }).click();
+      await page.getByRole("heading", { name, exact: true }).waitFor();
+      await expect
+        .poll(() => page.getByRole("alert").allInnerTexts())
+        .toEqual([expect.stringMatching(banner)]);
+    }
+    await page.unrouteAll({ behavior: "wait" });
+    await expect.poll(() => page.getByRole("alert").count()).toBe(0);
+  });
+
+  test("keeps an edited value across pages, and still detects a concurrent change", async () => {
+    const key = `${root}kept`;
+    await dashboard.client.put(key, "a\r\nb\nc");
+    const page = await open(`keys?key=${key}`);
+    const editor = page.getByLabel("Value", { exact: true });
+    await page.getByRole("button", { name: "Edit" }).click();
+    await editor.press("1");
+    await page.getByText("Not saved yet").waitFor();
+    await refuseToDiscard(page, () => editor.press("Escape"));
+    await refuseToDiscard(page, () => page.evaluate("location.reload()"));
+    await page.getByRole("link", { name: "Locks" }).click();
+    await editor.waitFor({ state: "detached" });
+    await dashboard.client.put(key, "theirs");
+    await page.goBack();
+    await page.getByRole("button", { name: "Keep my version" }).click();
+    await editor.press("Control+Enter");
+    await expect.poll(() => value(key)).toBe("1a\r\nb\nc");
+    await page.getByText("Not saved yet").waitFor({ state: "detached" });
+  });
+
+  test("asks before it discards a new worker or an edited specification", async () => {
+    const name = `edited-${root.slice(5, -1)}`;
+    const page = await open("workers");
+    await page.getByRole("button", { name: "New worker" }).click();
+    await page.getByLabel("Name", { exact: true }).fill(name);
+    await page.getByLabel("Command").fill("true");
+    await refuseToDiscard(page, () => page.keyboard.press("Escape"));
+    await refuseToDiscard(page, () => page.mouse.click(1, 1));
+    await page.getByRole("button", { name: "Create", exact: true }).click();
+    await page.getByRole("link", { name: "Specification" }).click();
+    await page.getByRole("button", { name: "Edit" }).click();
+    await page.getByLabel("Specification").fill("mine");
+    const leave = () => page.getByRole("link", { name: "Locks" }).click();
+    for (const action of [() => page.evaluate("history.back()"), leave]) {
+      await refuseToDiscard(page, action);
+      await expect.poll(() => page.evaluate("location.hash")).toContain("tab=specification");
+    }
+    await dashboard.request("DELETE", `/manage/workers/${name}`);
+    await page.getByText("This worker has been deleted").waitFor();
+    expect(await page.getByLabel("Specification").inputValue()).toBe("mine");
+    page.once("dialog", (dialog) => void dialog.accept());
+    await leave();
+    await page.getByRole("heading", { name: "Locks", level: 1 }).waitFor();
+  });
+
   test("creates a worker and explains why it is not running", async () => {
     const name = `demo-${root.slice(5, -1)}`;
     const page = await open("workers");
@@ -308,7 +369,16 @@ test.skipIf(!chromium || isStoreShared)(
     await page.reload();
     await page.getByText("1 member").waitFor();
     await page.getByRole("link", { name: "Workers" }).click();
-    await page.getByRole("button", { name: "New worker" }).waitFor();
+    await page.getByRole("button", { name: "New worker" }).click();
+    // Unsaved text outlasts the session.
+    await page.getByLabel("Command").fill("mine");
+    await page.context().clearCookies();
+    await page.getByLabel("Password").fill("secret");
+    await page.getByRole("button", { name: "Sign in" }).click();
+    await page.getByLabel("Password").waitFor({ state: "detached" });
+    expect(await page.getByLabel("Command").inputValue()).toBe("mine");
+    page.once("dialog", (dialog) => void dialog.accept());
+    await page.getByRole("button", { name: "Cancel" }).click();
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.getByText("Sign in with a user").waitFor();
 
@@ -331,6 +401,11 @@ test.skipIf(!chromium || isStoreShared)(
     expect(browser.violations).toEqual([]);
   },
 );
+
+/** Expects `action` to ask whether unsaved text may be discarded, and answers no. */
+async function refuseToDiscard(page: Page, action: () => Promise<unknown>): Promise<void> {
+  await Promise.all([page.waitForEvent("dialog").then((dialog) => dialog.dismiss()), action()]);
+}
 
 /** Runs axe and returns each accessibility violation with the first element that has it. */
 async function accessibilityViolations(page: Page, scheme: "light" | "dark"): Promise<string[]> {

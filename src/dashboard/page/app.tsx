@@ -12,11 +12,12 @@ import { MaintenancePage } from "./cluster/maintenance-page.tsx";
 import { Help } from "./components/help.tsx";
 import { Menu } from "./components/menu.tsx";
 import { Empty, FailureNotice } from "./components/notice.tsx";
+import { StaleBanner } from "./components/stale-banner.tsx";
 import { ToastList } from "./components/toast-list.tsx";
 import { KeysPage } from "./keys/keys-page.tsx";
 import { LeasesPage } from "./leases/leases-page.tsx";
 import { LocksPage } from "./leases/locks-page.tsx";
-import { session } from "./lib/request.ts";
+import { isSessionExpired, session, updateSession } from "./lib/request.ts";
 import { goTo, linkTo, type Route, route } from "./lib/route.ts";
 import { focusSearch, isHelpOpen, listenForShortcuts, moveInList } from "./lib/shortcuts.ts";
 import { useStore } from "./lib/store.ts";
@@ -26,7 +27,7 @@ import { LoadPage } from "./load/load-page.tsx";
 import { pageLinks } from "./page-links.ts";
 import { DeploymentsPage } from "./scheduler/deployments-page.tsx";
 import { EventsPage } from "./scheduler/events-page.tsx";
-import { SignIn } from "./sign-in.tsx";
+import { SignIn, SignInAgain } from "./sign-in.tsx";
 import { WorkerPage } from "./workers/worker-page.tsx";
 import { WorkersPage } from "./workers/workers-page.tsx";
 
@@ -34,7 +35,7 @@ export function App() {
   const { value, failure } = useResource<SessionView>("/api/session");
   const view = useStore(session);
   useEffect(() => {
-    if (value) session.set(value);
+    if (value) updateSession(value);
   }, [value]);
   if (!view) {
     return failure ? (
@@ -48,6 +49,7 @@ export function App() {
 
 function Layout({ session: view }: { readonly session: SessionView }) {
   const now = useStore(route);
+  const isExpired = useStore(isSessionExpired);
   const visiblePages = useMemo(
     () => pageLinks.filter(({ needsScheduler: isScheduler }) => !isScheduler || view.hasScheduler),
     [view.hasScheduler],
@@ -74,10 +76,12 @@ function Layout({ session: view }: { readonly session: SessionView }) {
       </button>
       <Menu places={visiblePages} current={now.path[0] ?? "cluster"} session={view} />
       <main id="content" tabIndex={-1}>
+        <StaleBanner />
         <Page route={now} />
       </main>
       <ToastList />
       <Help pages={pageKeys} />
+      {isExpired && <SignInAgain session={view} />}
     </div>
   );
 }

@@ -2,6 +2,7 @@
 
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
+import { hasReason } from "../../client/index.ts";
 import { type LoadReport, loadOrders } from "../../operations/load/load-report.ts";
 import type {
   ChangeReply,
@@ -17,6 +18,8 @@ import type { RouteContext } from "./route-context.ts";
 const clusterQuery = z.strictObject({ after: z.coerce.number().min(0).default(0) });
 const loadQuery = z.strictObject({ sort: z.enum(loadOrders).default("load") });
 const loadOptions = { maxRows: 20, windowMs: 10_000, timeoutMs: 5_000 };
+/** The timeout outlasts an ordinary election. */
+const probeOptions = { timeoutMs: 5_000 };
 const leaseBody = z.strictObject({
   id: z.string().regex(/^[0-9a-f]{1,16}$/, "expected a hexadecimal lease id"),
 });
@@ -32,6 +35,20 @@ export async function clusterRoutes(server: FastifyInstance, context: RouteConte
     const { after } = parseInput(clusterQuery, request.query);
     const client = await context.clientOf(request);
     return { ticks: await context.monitor.history(await context.tokenOf(request), after, client) };
+  });
+
+  /** Succeeds only if the store can serve a linearizable read, which needs a quorum. */
+  server.get("/api/cluster/quorum", async (request, reply) => {
+    const client = await context.clientOf(request);
+    try {
+      // Every user may list the members, whereas each refused read of a key would be audited.
+      const { members } = await client.cluster.memberList(probeOptions);
+      // A gRPC proxy lists itself, without peer URLs and without asking the store.
+      if (!members[0]?.peerUrls.length) await client.kv.count("\0", probeOptions);
+    } catch (error) {
+      if (!hasReason(error, "permissionDenied")) throw error;
+    }
+    return reply.code(204).header("cache-control", "no-store").send();
   });
 
   server.get("/api/load", async (request): Promise<LoadReport> => {

@@ -42,6 +42,7 @@ test.skipIf(isStoreShared)(
     });
     expect(await ask("/api/keys?prefix=private/")).toMatchObject({ status: 403 });
     expect(await ask("/api/cluster")).toMatchObject({ status: 200 });
+    expect(await ask("/api/cluster/quorum")).toMatchObject({ status: 204 });
     expect(await ask("/api/own-prefixes?name=eve")).toMatchObject({
       body: { prefixes: ["public/"] },
     });

@@ -24,7 +24,11 @@ export function ClusterPage() {
     return (
       <>
         <Header title="Cluster" />
-        {failure ? <FailureNotice failure={failure} /> : <Loading text="Loading members" />}
+        {failure ? (
+          <FailureNotice failure={failure} isStale={false} />
+        ) : (
+          <Loading text="Loading members" />
+        )}
       </>
     );
   }

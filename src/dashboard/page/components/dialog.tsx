@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useUnsavedText } from "../lib/unsaved-text.ts";
 import { useAction } from "../lib/use-action.ts";
 import { FailureNotice } from "./notice.tsx";
 
@@ -39,6 +40,14 @@ export function Dialog({ title, isWide = false, onClose, children }: DialogProps
         event.preventDefault();
         onClose();
       }}
+      onKeyDown={(event) => {
+        // A browser lets the page refuse only the first of several `cancel` events in a row.
+        if (event.key !== "Escape" || event.isComposing) return;
+        event.preventDefault();
+        onClose();
+      }}
+      // Only unmounting ends a dialog, even if the browser has closed it for a phone's Back gesture.
+      onClose={() => element.current?.showModal()}
       onMouseDown={(event) => event.target === element.current && onClose()}
     >
       <div class="dialog-body">
@@ -100,31 +109,42 @@ interface FormDialogProps extends Omit<DialogProps, "isWide"> {
   readonly action: string;
   readonly isDestructive?: boolean | undefined;
   readonly isDisabled?: boolean;
+  /** Whether the dialog asks before it discards what the user has entered. */
+  readonly isEditor?: boolean;
   /**
    * Performs the action, or rejects with a RequestFailure. `field` returns the value of the named
-   * input, or "" if there is none.
+   * input, or "" if there is none. An editor calls `markSaved` before it navigates.
    */
-  readonly onSubmit: (field: (name: string) => string) => Promise<void>;
+  readonly onSubmit: (field: (name: string) => string, markSaved: () => void) => Promise<void>;
 }
 
 /** A dialog with a form. If the action fails, the dialog stays open and shows the error. */
 export function FormDialog(props: FormDialogProps) {
   const { title, action, isDestructive, isDisabled, children, onSubmit, onClose } = props;
   const { failure, isBusy, run } = useAction();
+  const isChanged = useRef(false);
+  const setChanged = (value: boolean) => {
+    isChanged.current = value;
+  };
+  const mayDiscard = useUnsavedText(() => props.isEditor === true && isChanged.current);
+  const cancel = () => mayDiscard() && onClose();
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
     await run(async () => {
-      await onSubmit((name) => String(form.get(name) ?? ""));
+      await onSubmit(
+        (name) => String(form.get(name) ?? ""),
+        () => setChanged(false),
+      );
       onClose();
     });
   };
   return (
-    <Dialog title={title} onClose={onClose}>
-      <form onSubmit={submit}>
+    <Dialog title={title} onClose={cancel}>
+      <form onSubmit={submit} onInput={() => setChanged(true)}>
         <FailureNotice failure={failure} />
         {children}
-        <DialogButtons onClose={onClose}>
+        <DialogButtons onClose={cancel}>
           <button
             type="submit"
             class={isDestructive ? "danger" : "primary"}

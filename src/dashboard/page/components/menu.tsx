@@ -9,6 +9,7 @@ import { isHelpOpen } from "../lib/shortcuts.ts";
 import { useStore } from "../lib/store.ts";
 import { switchTheme, theme } from "../lib/theme.ts";
 import { attempt } from "../lib/toasts.ts";
+import { mayEnd } from "../lib/unsaved-text.ts";
 import { userKey } from "../lib/use-permissions.ts";
 import type { PageLink } from "../page-links.ts";
 import { Icon, Logo } from "./icon.tsx";
@@ -71,6 +72,7 @@ export function Menu({ places, current, session: view }: MenuProps) {
 function SignedIn() {
   const name = localStorage.getItem(userKey);
   const signOut = () =>
+    mayEnd("session") &&
     attempt(async () => session.set(await request<SessionView>("DELETE", "/api/session")));
   return (
     <p class="user">

@@ -1,7 +1,9 @@
 // Status messages: banners, the loading indicator and empty states.
 
 import type { ComponentChildren } from "preact";
+import { probeProblem } from "../lib/freshness.ts";
 import type { RequestFailure } from "../lib/request.ts";
+import { useStore } from "../lib/store.ts";
 import { Command } from "./command.tsx";
 
 interface NoticeProps {
@@ -19,14 +21,16 @@ export function Notice({ tone = "info", children }: NoticeProps) {
 
 /**
  * Shows a failed request, or nothing if `failure` is undefined. `isStale` adds a note that the data
- * below is out of date.
+ * below is out of date. A notice that sets it, even to false, leaves an outage to the page's banner.
  */
 export function FailureNotice(props: {
   readonly failure: RequestFailure | undefined;
   readonly isStale?: boolean;
 }) {
   const { failure, isStale } = props;
+  const hasBanner = useStore(probeProblem) !== undefined;
   if (!failure || failure.code === "signed-out") return null;
+  if (hasBanner && isStale !== undefined && failure.code !== "forbidden") return null;
   return (
     <Notice tone={failure.code === "forbidden" ? "info" : "bad"}>
       <strong>{failure.message}</strong>

@@ -15,7 +15,7 @@ import {
 } from "@codemirror/language";
 import { type Diagnostic, linter, lintGutter } from "@codemirror/lint";
 import { search, searchKeymap } from "@codemirror/search";
-import { ChangeSet, Compartment, type Extension } from "@codemirror/state";
+import { ChangeSet, Compartment, type Extension, Text } from "@codemirror/state";
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
 import { invisibleCharacters } from "../lib/visible-text.ts";
@@ -29,8 +29,10 @@ const lintDelayMs = 400;
 
 export interface EditorOptions {
   readonly text: string;
+  /** The changes to `text` with which the editor starts. */
+  readonly edits: readonly TextEdit[];
   readonly label: string;
-  /** Receives the whole text, and the changes since the editor was created. */
+  /** Receives the whole text, and all changes to `text`. */
   readonly onChange: (text: string, edits: readonly TextEdit[]) => void;
   readonly onSave: () => void;
   readonly onCancel: () => void;
@@ -45,13 +47,13 @@ export interface Editor {
 export function createEditor(host: HTMLElement, options: EditorOptions): Editor {
   const root = host.shadowRoot ?? host.attachShadow({ mode: "open" });
   const language = new Compartment();
-  let changes = ChangeSet.empty(options.text.length);
+  let changes = ChangeSet.of(options.edits, options.text.length);
   const handled = (action: () => void) => () => {
     action();
     return true;
   };
   const view = new EditorView({
-    doc: options.text,
+    doc: changes.apply(Text.of(options.text.split("\n"))),
     parent: root,
     root,
     extensions: [

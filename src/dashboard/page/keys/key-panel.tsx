@@ -2,7 +2,7 @@
 // when it changes. The server withholds a secret's value until the user asks for it, and the value is
 // masked again when the panel closes.
 
-import { useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { ChangeReply, KeyVersion, KeyView } from "../../api.ts";
 import { maxShownValueBytes } from "../../limits.ts";
 import { Confirm } from "../components/dialog.tsx";
@@ -16,6 +16,7 @@ import { useEvents } from "../lib/use-events.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { CopyDialog } from "./copy-dialog.tsx";
+import { keptDrafts } from "./kept-drafts.ts";
 import { KeyHistory } from "./key-history.tsx";
 import { offerRestore } from "./undoable-changes.ts";
 import { UploadDialog } from "./upload-dialog.tsx";
@@ -32,14 +33,12 @@ interface KeyPanelProps {
 }
 
 export function KeyPanel({ name, listLink, onChanged }: KeyPanelProps) {
-  const [mode, setMode] = useState<Mode>("value");
+  const [mode, setMode] = useState<Mode>(keptDrafts.value.has(name) ? "edit" : "value");
   const [isRevealed, setRevealed] = useState(false);
   const { view, failure, reload } = useKey(name, isRevealed);
   const mayWrite = usePermissions().mayWrite(name);
   const current = view?.current;
-  // The editor stays open if the key is deleted, because closing it would discard the user's text.
-  const shown = useRef(current);
-  if (current || mode !== "edit") shown.current = current;
+  const { shown, editable } = useVersions(name, view, mode);
   const reveal = () => setRevealed(true);
   const changeMode = (next: Mode) => {
     setMode(next);
@@ -66,7 +65,7 @@ export function KeyPanel({ name, listLink, onChanged }: KeyPanelProps) {
       <FailureNotice failure={failure} isStale={view !== undefined} />
       {view && <Facts view={view} />}
       <div class="key-toolbar">
-        <Tabs mode={mode} editable={mayWrite ? current : undefined} onChange={changeMode} />
+        <Tabs mode={mode} editable={mayWrite ? editable : undefined} onChange={changeMode} />
         {current && <KeyActions name={name} current={current} onChanged={changed} />}
       </div>
       {mode === "history" && view && (
@@ -100,11 +99,27 @@ export function KeyPanel({ name, listLink, onChanged }: KeyPanelProps) {
   );
 }
 
+/** The editor remains available if the key is deleted, or the user could not reach the unsaved text. */
+function useVersions(key: string, view: KeyView | undefined, mode: Mode) {
+  const current = view?.current;
+  const draftBase = view && keptDrafts.value.get(key)?.base;
+  const shown = useRef(current);
+  if (current || mode !== "edit") shown.current = current;
+  else shown.current ??= draftBase;
+  return { shown, editable: draftBase ?? current };
+}
+
 /** Loads the key and reloads it whenever it changes. */
 function useKey(key: string, isRevealed: boolean) {
   const url = withQuery("/api/key", { key, mask: isRevealed ? undefined : "true" });
   const { value, failure, reload } = useResource<KeyView>(url);
-  useEvents(withQuery("/api/watch", { key, mask: "true" }), { changes: reload });
+  const connection = useEvents(withQuery("/api/watch", { key, mask: "true" }), { changes: reload });
+  const wasBroken = useRef(false);
+  useEffect(() => {
+    // A new stream does not replay the changes that the page has missed.
+    if (connection === "open" && wasBroken.current && !failure) reload();
+    wasBroken.current = connection === "broken";
+  }, [connection]);
   // Keep showing the masked view until the value has loaded, but never the other way around.
   const masked = useRef(value);
   if (!isRevealed) masked.current = value;

@@ -9,8 +9,11 @@ import { ExportDialog } from "../key-files/export-dialog.tsx";
 import { ImportDialog } from "../key-files/import-dialog.tsx";
 import { goTo, type Route } from "../lib/route.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
+import { useStore } from "../lib/store.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
-import { canonicalKey, linkToKeys, listingOf } from "./key-listing.ts";
+import { visibleText } from "../lib/visible-text.ts";
+import { keptDrafts } from "./kept-drafts.ts";
+import { canonicalKey, type KeyListing, linkToKeys, listingOf } from "./key-listing.ts";
 import { KeyPanel } from "./key-panel.tsx";
 import { LevelList } from "./level-list.tsx";
 import { LiveChanges } from "./live-changes.tsx";
@@ -30,18 +33,18 @@ export function KeysPage({ query }: { readonly query: Route["query"] }) {
   useLayoutEffect(
     () =>
       listenForShortcuts({
-        n: () => setDialog("new"),
+        n: () => mayWriteSome && setDialog("new"),
         f: () => document.querySelector<HTMLInputElement>("[data-find]")?.focus(),
         Escape: () => selected !== undefined && goTo(listLink),
       }),
-    [listLink, selected],
+    [listLink, selected, mayWriteSome],
   );
   const changed = () => setChanges(({ own, others }) => ({ own: own + 1, others }));
   const seen = () => setChanges(({ own, others }) => ({ own, others: others + 1 }));
   const close = () => setDialog(undefined);
   return (
     <>
-      <Header title="Keys">
+      <Header title="Keys" lead={<DraftLinks listing={listing} />}>
         <ImportExport prefix={prefix} onChanged={changed} />
         {mayWriteSome && (
           <>
@@ -69,13 +72,27 @@ export function KeysPage({ query }: { readonly query: Route["query"] }) {
           <KeyPanel key={selected} name={selected} listLink={listLink} onChanged={changed} />
         )}
       </div>
-      {dialog === "new" && mayWriteSome && (
-        <NewKey prefix={prefix} onClose={close} onChanged={changed} />
-      )}
+      {dialog === "new" && <NewKey prefix={prefix} onClose={close} onChanged={changed} />}
       {dialog === "upload" && (
         <UploadDialog target={{ prefix }} onClose={close} onChanged={changed} />
       )}
     </>
+  );
+}
+
+/** Links to the keys that have unsaved text. */
+function DraftLinks({ listing }: { readonly listing: KeyListing }) {
+  const keys = [...useStore(keptDrafts).keys()];
+  if (keys.length === 0) return null;
+  return (
+    <span class="draft-links">
+      Not saved yet:
+      {keys.map((key) => (
+        <a key={key} href={linkToKeys(listing, key)}>
+          {visibleText(key)}
+        </a>
+      ))}
+    </span>
   );
 }
 

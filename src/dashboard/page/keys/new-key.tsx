@@ -15,7 +15,7 @@ interface NewKeyProps extends DialogEvents {
 
 export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
   const [isWarned, setWarned] = useState(false);
-  const create = async (field: (name: string) => string) => {
+  const create = async (field: (name: string) => string, markSaved: () => void) => {
     const key = canonicalKey(field("key"));
     // Form data may normalize line endings to CRLF, so convert them back to LF.
     const text = field("value").replaceAll("\r\n", "\n");
@@ -25,11 +25,12 @@ export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
       throw new RequestFailure({ code: "invalid", message });
     }
     await putKey({ key, value: { text }, seen: undefined, onChanged }, `Created ${key}`);
+    markSaved();
     goTo(linkTo(["keys"], { prefix, key }));
   };
   const action = isWarned ? "Create anyway" : "Create";
   return (
-    <FormDialog title="New key" action={action} onSubmit={create} onClose={onClose}>
+    <FormDialog title="New key" action={action} isEditor onSubmit={create} onClose={onClose}>
       <label>
         Key
         <input

@@ -2,20 +2,19 @@
 // JSON or YAML. Saving fails if another client has changed the key since editing began.
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { KeyVersion, ValueView } from "../../api.ts";
 import { Choice } from "../components/controls.tsx";
 import { DialogButtons, type DialogEvents } from "../components/dialog.tsx";
 import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { RequestFailure } from "../lib/request.ts";
+import { askToDiscard } from "../lib/unsaved-text.ts";
 import { useAction } from "../lib/use-action.ts";
 import { useModule } from "../lib/use-module.ts";
 import type { Editor, EditorOptions } from "./code-mirror.ts";
+import { dropDraft, keptDrafts, maxDrafts, type VisibleVersion } from "./kept-drafts.ts";
 import { detectSyntax, type Syntax, syntaxLabels, syntaxWarning } from "./syntax.ts";
 import { contentOf, putKey } from "./undoable-changes.ts";
 import { useDraft, valueOfDraft } from "./use-draft.ts";
 import { ValueDiff } from "./value-diff.tsx";
-
-type VisibleVersion = KeyVersion & { readonly value: ValueView };
 
 interface ValueEditorProps extends DialogEvents {
   readonly name: string;
@@ -29,7 +28,13 @@ interface EditorFormProps extends ValueEditorProps {
 }
 
 export function ValueEditor(props: ValueEditorProps) {
-  const [base, setBase] = useState(props.current);
+  const kept = keptDrafts.value.get(props.name);
+  const [base, setBase] = useState(kept?.base ?? props.current);
+  if (!kept && keptDrafts.value.size >= maxDrafts) {
+    return (
+      <Notice tone="warn">Too many keys have unsaved changes. Save or cancel one first.</Notice>
+    );
+  }
   // The value may have grown since the user chose to edit it. Saving a part would drop its end.
   if (base.value.truncated) return <Notice tone="warn">This value is too large to edit.</Notice>;
   const reload = () => setBase(props.current);
@@ -38,8 +43,9 @@ export function ValueEditor(props: ValueEditorProps) {
 
 function EditorForm(props: EditorFormProps) {
   const { name, current, base, onClose, onReload } = props;
-  const draft = useDraft(base.value);
-  const [initialText] = useState(draft.latest.current.text);
+  const draft = useDraft(name, base);
+  const { initialText } = draft;
+  const cancel = () => discardDraft(name) && onClose();
   const [chosenSyntax, setChosenSyntax] = useState<Syntax>();
   const isBinary = !("text" in base.value);
   // The stored value decides first, so that breaking the start of a document does not hide the error.
@@ -57,7 +63,10 @@ function EditorForm(props: EditorFormProps) {
   return (
     <form class="editor" onSubmit={submit}>
       {current.modRevision !== saving.seen.modRevision && (
-        <ConflictNotice onKeep={saving.acceptCurrent} onReload={onReload} />
+        <ConflictNotice
+          onKeep={saving.acceptCurrent}
+          onReload={() => discardDraft(name) && onReload()}
+        />
       )}
       {!isBinary && (
         <Choice
@@ -72,6 +81,7 @@ function EditorForm(props: EditorFormProps) {
       )}
       <CodeEditor
         text={initialText}
+        edits={draft.latest.current.edits}
         label={isBinary ? "Value, in hexadecimal" : "Value"}
         syntax={syntax}
         onChange={(text, edits) => {
@@ -79,11 +89,11 @@ function EditorForm(props: EditorFormProps) {
           saving.clearWarning();
         }}
         onSave={() => void saving.save(false)}
-        onCancel={onClose}
+        onCancel={cancel}
       />
       <FailureNotice failure={saving.failure} />
       {saving.warning && <Notice tone="warn">{saving.warning}</Notice>}
-      <DialogButtons onClose={onClose}>
+      <DialogButtons onClose={cancel}>
         <button type="submit" class="primary" disabled={saving.isBusy}>
           {saving.warning ? "Save anyway" : "Save"} {!saving.warning && <kbd>Ctrl Enter</kbd>}
         </button>
@@ -94,6 +104,13 @@ function EditorForm(props: EditorFormProps) {
       )}
     </form>
   );
+}
+
+/** Returns false if the user chooses to keep the key's unsaved text. */
+function discardDraft(key: string): boolean {
+  if (keptDrafts.value.has(key) && !askToDiscard()) return false;
+  dropDraft(key);
+  return true;
 }
 
 function useSaving(
@@ -113,13 +130,16 @@ function useSaving(
       ? undefined
       : await syntaxWarning(saved.text, syntaxOf(saved.text));
     if (problem !== undefined) return setWarning(problem);
-    const value = valueOfDraft(saved, base.value);
+    const value = valueOfDraft(saved);
     if (!value) {
       const message =
         "The value is not valid hexadecimal. Write each byte as two digits, such as 0a.";
       throw new RequestFailure({ code: "invalid", message });
     }
     await putKey({ key: name, value: contentOf(value, 0), seen, onChanged }, `Saved ${name}`);
+    // Text that was typed while the request was in flight is still unsaved.
+    if ((keptDrafts.value.get(name) ?? saved).text !== saved.text) return;
+    dropDraft(name);
     onClose();
   };
   return {
@@ -169,6 +189,7 @@ function CodeEditor(props: EditorOptions & { readonly syntax: Syntax }) {
     if (!module || !host.current) return;
     editor.current = module.createEditor(host.current, {
       text: props.text,
+      edits: props.edits,
       label: props.label,
       onChange: (text, edits) => latest.current.onChange(text, edits),
       onSave: () => latest.current.onSave(),

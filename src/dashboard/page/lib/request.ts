@@ -3,11 +3,23 @@
 
 import type { ErrorReply, SessionView } from "../../api.ts";
 import { Store } from "./store.ts";
+import { hasUnsavedText } from "./unsaved-text.ts";
 
 export type Method = "GET" | "POST" | "PUT" | "DELETE";
 
 /** The current session, or undefined until it has been loaded. */
 export const session = new Store<SessionView | undefined>(undefined);
+
+/** Whether the session has ended while an editor has unsaved text. `session` then keeps its value. */
+export const isSessionExpired = new Store(false);
+
+session.listen(() => isSessionExpired.set(false));
+
+/** Applies the server's view of the session, unless signing out would discard unsaved text. */
+export function updateSession(view: SessionView): void {
+  if (view.state === "signed-out" && hasUnsavedText("session")) isSessionExpired.set(true);
+  else session.set(view);
+}
 
 export class RequestFailure extends Error {
   override readonly name = "RequestFailure";
@@ -38,11 +50,13 @@ export async function requestRaw(
   body?: object,
   signal?: AbortSignal,
 ): Promise<Response> {
+  // A late refusal of an earlier session must not end the one that has replaced it.
+  const sender = session.value;
   const response = await send(method, url, body, signal);
   if (response.ok) return response;
   const reply = (await response.json().catch(() => undefined)) as ErrorReply | undefined;
-  if (response.status === 401 && session.value && url !== "/api/session") {
-    session.set({ ...session.value, state: "signed-out" });
+  if (response.status === 401 && sender && sender === session.value && url !== "/api/session") {
+    updateSession({ ...sender, state: "signed-out" });
   }
   throw failureOf(reply, response.status);
 }
@@ -69,7 +83,7 @@ export function failureOf(reply: ErrorReply | undefined, status: number): Reques
  */
 export async function reloadSession(): Promise<void> {
   const response = await fetch("/api/session").catch(() => undefined);
-  if (response?.ok) session.set((await response.json()) as SessionView);
+  if (response?.ok) updateSession((await response.json()) as SessionView);
 }
 
 async function send(method: Method, url: string, body?: object, signal?: AbortSignal) {

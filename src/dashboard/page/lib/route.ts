@@ -2,6 +2,7 @@
 // every view can be linked and reloaded without the server knowing any routes.
 
 import { Store } from "./store.ts";
+import { mayEnd } from "./unsaved-text.ts";
 
 export interface Route {
   /** The path segments, such as ["workers", "demo"] for "workers/demo". */
@@ -11,7 +12,18 @@ export interface Route {
 
 export const route = new Store<Route>(parseRoute(location.hash));
 
-addEventListener("hashchange", () => route.set(parseRoute(location.hash)));
+addEventListener("hashchange", ({ oldURL }) => {
+  const next = parseRoute(location.hash);
+  if (mayLeaveFor(next)) route.set(next);
+  // The event cannot be cancelled. Replacing the entry would erase the target of the Back button.
+  else history.pushState(null, "", oldURL);
+});
+
+/** An editor stays open as long as the path and the tab stay the same. */
+function mayLeaveFor(next: Route): boolean {
+  const placeOf = ({ path, query }: Route) => JSON.stringify([path, query.tab]);
+  return placeOf(next) === placeOf(route.value) || mayEnd("page");
+}
 
 function parseRoute(hash: string): Route {
   const [path = "", query = ""] = hash.replace(/^#\/?/, "").split(/\?(.*)/s);
@@ -34,10 +46,10 @@ export function linkTo(
 
 /**
  * Navigates to `address`. With `replace`, the current history entry is replaced instead of a new
- * one being added.
+ * one being added. Does nothing if the user chooses to keep unsaved text instead.
  */
 export function goTo(address: string, replace = false): void {
-  if (address === location.hash) return;
+  if (address === location.hash || !mayLeaveFor(parseRoute(address))) return;
   // Assigning `location.hash` fires `hashchange` asynchronously, so a key pressed in between would
   // go to the old page.
   if (replace) history.replaceState(null, "", address);

@@ -3,6 +3,7 @@
 // per server, and they could use them all.
 
 import { useEffect, useRef, useState } from "preact/hooks";
+import { isPaused, onPauseChange } from "./polling.ts";
 import { reloadSession } from "./request.ts";
 
 export type ConnectionState = "connecting" | "open" | "broken" | "forbidden";
@@ -33,7 +34,7 @@ export function useEvents(
     };
     const connect = () => {
       disconnect();
-      if (document.hidden) return;
+      if (isPaused()) return;
       const opened = new EventSource(url);
       source = opened;
       opened.onopen = () => setState("open");
@@ -54,9 +55,9 @@ export function useEvents(
       }
     };
     connect();
-    document.addEventListener("visibilitychange", connect);
+    const stopListening = onPauseChange(connect);
     return () => {
-      document.removeEventListener("visibilitychange", connect);
+      stopListening();
       disconnect();
     };
   }, [url, names]);

@@ -3,6 +3,8 @@
 // is hidden.
 
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import { probeProblem } from "./freshness.ts";
+import { isPaused, onPauseChange } from "./polling.ts";
 import { RequestFailure, request } from "./request.ts";
 import { cachedResponse, cacheResponse } from "./response-cache.ts";
 
@@ -49,7 +51,7 @@ export function useResource<Value>(
       // Coalesce reloads that arrive during a load into one later load. If each one aborted the
       // previous request, a resource that changes constantly would never load.
       isReloadPending = isLoading;
-      if (isLoading || (document.hidden && shown.current === url)) return;
+      if (isLoading || (isPaused() && shown.current === url)) return;
       clearTimeout(timer);
       isLoading = true;
       const problem = await loadOnce<Value>(url, incremental, signal);
@@ -62,16 +64,16 @@ export function useResource<Value>(
       const waitMs = isReloadPending ? reloadDelayMs : intervalMs || (isTransient ? retryMs : 0);
       if (waitMs > 0) timer = setTimeout(load, waitMs);
     };
-    const onVisible = () => {
-      if (!document.hidden) void load();
-    };
     loadAgain.current = load;
-    document.addEventListener("visibilitychange", onVisible);
+    const stopListening = onPauseChange(() => isPaused() || load());
+    // The resource may have changed during an outage.
+    const stopRecovering = probeProblem.listen((problem) => problem === undefined && load());
     void load();
     return () => {
       controller.abort();
       clearTimeout(timer);
-      document.removeEventListener("visibilitychange", onVisible);
+      stopListening();
+      stopRecovering();
     };
   }, [url, intervalMs, incremental]);
   const reload = useCallback(() => loadAgain.current(), []);

@@ -1,8 +1,10 @@
 // The state behind all scheduler pages, kept current by one event stream. The state outlives the
 // pages, so they render immediately when the user returns to them.
 
+import { useEffect } from "preact/hooks";
 import type { AgentView, EventView, WorkerView } from "../../../scheduler/commands/api/api.ts";
 import type { WatchEvents } from "../../../scheduler/commands/api/monitoring-api.ts";
+import { streamProblem } from "../lib/freshness.ts";
 import { session } from "../lib/request.ts";
 import { Store, useStore } from "../lib/store.ts";
 import { type ConnectionState, useEvents } from "../lib/use-events.ts";
@@ -49,7 +51,20 @@ export function useScheduler(): {
       change(() => ({ storeProblem: connected ? undefined : message })),
   });
   const known = useStore(state);
+  const problem = problemOf(connection, known?.storeProblem);
+  useEffect(() => {
+    streamProblem.set(problem);
+    return () => streamProblem.set(undefined);
+  }, [problem]);
   return { state: connection === "forbidden" ? undefined : known, connection };
+}
+
+function problemOf(connection: ConnectionState, storeProblem: string | undefined) {
+  if (connection === "broken") {
+    return "The connection to the server was lost. This page will reconnect automatically.";
+  }
+  if (connection === "forbidden" || storeProblem === undefined) return undefined;
+  return `The store is unavailable: ${storeProblem}`;
 }
 
 function change(work: (state: SchedulerState) => Partial<SchedulerState>): void {

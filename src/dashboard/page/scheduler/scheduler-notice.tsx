@@ -1,4 +1,4 @@
-// Explains why the scheduler's state is unavailable or may be stale, and warns of failing backups.
+// Explains why the scheduler's state is unavailable, and warns of failing backups.
 
 import { Empty, Loading, Notice, Sentence } from "../components/notice.tsx";
 import type { ConnectionState } from "../lib/use-events.ts";
@@ -21,27 +21,12 @@ export function SchedulerNotice({ state, connection }: SchedulerNoticeProps) {
       </Empty>
     );
   }
-  if (connection === "broken") {
-    return (
-      <Notice tone="warn">
-        The connection to the server was lost, so the data shown may be out of date. This page will
-        reconnect automatically.
-      </Notice>
-    );
-  }
   if (!state) return <Loading />;
-  if (state.storeProblem === undefined) {
-    const problems = [...state.agents.values()].flatMap((agent) => agent.backupProblem ?? []);
-    const text = [...new Set(problems)].join(" ");
-    return text === "" ? null : (
-      <Notice tone="warn">
-        <Sentence text={text} />
-      </Notice>
-    );
-  }
-  return (
+  const problems = [...state.agents.values()].flatMap((agent) => agent.backupProblem ?? []);
+  const text = [...new Set(problems)].join(" ");
+  return text === "" ? null : (
     <Notice tone="warn">
-      The store is unavailable: {state.storeProblem} The data shown may be out of date.
+      <Sentence text={text} />
     </Notice>
   );
 }

@@ -12,7 +12,7 @@ import { workerUrl } from "../scheduler/change-worker.ts";
 
 export function NewWorker({ onClose }: { readonly onClose: () => void }) {
   const [when, setWhen] = useState("always");
-  const create = async (field: (name: string) => string) => {
+  const create = async (field: (name: string) => string, markSaved: () => void) => {
     const body: CreateRequest = {
       name: field("name"),
       run: { shell: field("command") },
@@ -25,10 +25,11 @@ export function NewWorker({ onClose }: { readonly onClose: () => void }) {
     const address = workerUrl(field("name"));
     const stop = () => request("POST", `${address}/stop`, { expectedRevision: revision });
     showUndoToast(`Created ${body.name}`, `Stopped ${body.name}`, stop, address);
+    markSaved();
     goTo(linkTo(["workers", field("name")]));
   };
   return (
-    <FormDialog title="New worker" action="Create" onSubmit={create} onClose={onClose}>
+    <FormDialog title="New worker" action="Create" isEditor onSubmit={create} onClose={onClose}>
       <label>
         Name
         <input name="name" required autofocus spellcheck={false} placeholder="web" />

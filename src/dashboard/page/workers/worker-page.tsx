@@ -1,16 +1,17 @@
 // The detail page of a worker, with its actions and tabs for its instances, logs, history, events
 // and specification.
 
-import { useEffect, useState } from "preact/hooks";
+import { useRef } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
 import type { EventList as Events } from "../../../scheduler/commands/api/monitoring-api.ts";
 import { Header } from "../components/header.tsx";
-import { Empty, FailureNotice } from "../components/notice.tsx";
+import { Empty, FailureNotice, Notice } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
 import { formatDuration } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
 import { linkTo, type Route } from "../lib/route.ts";
 import { useNow } from "../lib/timer-hooks.ts";
+import { hasUnsavedText } from "../lib/unsaved-text.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { EventList } from "../scheduler/event-list.tsx";
@@ -47,8 +48,11 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
   const mayChange = useMayChangeWorker(name);
   useNow();
   const { state, connection } = useScheduler();
-  const worker = state?.workers.get(name);
-  const hasExisted = useHasExisted(worker);
+  const current = state?.workers.get(name);
+  const lastSeen = useRef(current);
+  if (current) lastSeen.current = current;
+  // The editor stays open if the worker is deleted, so that the user's text is kept.
+  const worker = hasUnsavedText("page") ? lastSeen.current : current;
   if (!worker) {
     return (
       <>
@@ -63,7 +67,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
           </section>
         )}
         {state && tab !== "logs" && (
-          <Empty title={hasExisted ? "This worker has been deleted" : "Worker not found"}>
+          <Empty title={lastSeen.current ? "This worker has been deleted" : "Worker not found"}>
             <a href={linkTo(["workers"])}>All workers</a> ·{" "}
             <a href={linkTo(["workers", name], { tab: "logs" })}>Remaining logs</a>
           </Empty>
@@ -74,12 +78,17 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
   const isApp = isMainWorker(worker, state?.workers.keys() ?? []);
   return (
     <>
-      <Header title={name} lead={<Lead worker={worker} />}>
-        {mayChange && worker.status !== "deleting" && <WorkerActions worker={worker} />}
+      <Header title={name} lead={current && <Lead worker={worker} />}>
+        {current && mayChange && worker.status !== "deleting" && <WorkerActions worker={worker} />}
       </Header>
       <SchedulerNotice state={state} connection={connection} />
-      <WorkerRollout worker={worker} />
-      <WorkerProblems worker={worker} isBrief={tab !== "instances"} />
+      {state && !current && (
+        <Notice tone="warn">
+          This worker has been deleted. Copy your changes if you still need them.
+        </Notice>
+      )}
+      {current && <WorkerRollout worker={worker} />}
+      {current && <WorkerProblems worker={worker} isBrief={tab !== "instances"} />}
       <section class="card" aria-label={name}>
         <nav class="tabs" aria-label="Worker details">
           {Object.entries(tabLabels).map(([id, label]) => (
@@ -141,18 +150,6 @@ function Lead({ worker }: { readonly worker: WorkerView }) {
       )}
     </>
   );
-}
-
-/**
- * Returns whether the worker has existed while this page was open, which distinguishes "deleted"
- * from "not found".
- */
-function useHasExisted(worker: WorkerView | undefined): boolean {
-  const [hasExisted, setHasExisted] = useState(false);
-  useEffect(() => {
-    if (worker) setHasExisted(true);
-  }, [worker]);
-  return hasExisted;
 }
 
 /** The events of one worker from the last day. */

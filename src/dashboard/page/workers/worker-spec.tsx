@@ -6,6 +6,7 @@ import { DialogButtons } from "../components/dialog.tsx";
 import { FailureNotice } from "../components/notice.tsx";
 import { JsonText } from "../keys/json-text.tsx";
 import { RequestFailure } from "../lib/request.ts";
+import { useUnsavedText } from "../lib/unsaved-text.ts";
 import { useAction } from "../lib/use-action.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { changeWorker } from "../scheduler/change-worker.ts";
@@ -42,10 +43,12 @@ function SpecEditor(props: {
 }) {
   const { worker, onClose } = props;
   const [text, setText] = useState(props.text);
+  const [initialText] = useState(props.text);
+  const mayDiscard = useUnsavedText(() => text !== initialText);
   // The revision at which editing began. If the worker changes in the meantime, the save fails
   // instead of overwriting that change.
   const [expectedRevision] = useState(worker.revision);
-  const { failure, run } = useAction();
+  const { failure, isBusy, run } = useAction();
   const save = async (event: Event) => {
     event.preventDefault();
     await run(async () => {
@@ -61,6 +64,7 @@ function SpecEditor(props: {
         aria-label="Specification"
         value={text}
         rows={24}
+        readOnly={isBusy}
         spellcheck={false}
         autofocus
         onInput={(event) => setText(event.currentTarget.value)}
@@ -68,7 +72,7 @@ function SpecEditor(props: {
           if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) void save(event);
         }}
       />
-      <DialogButtons onClose={onClose}>
+      <DialogButtons onClose={() => mayDiscard() && onClose()}>
         <button type="submit" class="primary">
           Save <kbd>Ctrl Enter</kbd>
         </button>

@@ -21,9 +21,9 @@ export function WorkersPage() {
   const { state, connection } = useScheduler();
   const [search, setSearch] = useState("");
   const [isNewOpen, setNewOpen] = useState(false);
-  useLayoutEffect(() => listenForShortcuts({ n: () => setNewOpen(true) }), []);
   const now = useNow();
   const mayCreate = useMayChangeWorker() && connection !== "forbidden";
+  useLayoutEffect(() => listenForShortcuts({ n: () => setNewOpen(mayCreate) }), [mayCreate]);
   const all = [...(state?.workers.values() ?? [])];
   const workers = all.filter(({ name, status }) =>
     `${name} ${status}`.toLowerCase().includes(search.toLowerCase()),
@@ -53,7 +53,7 @@ export function WorkersPage() {
       {all.length > 0 && workers.length === 0 && (
         <p class="hint">No worker name or state contains “{search}”.</p>
       )}
-      {isNewOpen && mayCreate && <NewWorker onClose={() => setNewOpen(false)} />}
+      {isNewOpen && <NewWorker onClose={() => setNewOpen(false)} />}
     </>
   );
 }
