@@ -45,6 +45,7 @@ async function findProblem(): Promise<string | undefined> {
     return undefined;
   } catch (error) {
     if (!(error instanceof RequestFailure)) return "The dashboard server does not respond.";
+    if (error.code === "signed-out") return undefined;
     // The client's own message describes the probe's call, which means nothing to the user.
     const cause = error.code === "unavailable" ? "The store is unavailable." : error.message;
     return `${cause} ${error.hint ?? ""}`;

@@ -13,6 +13,9 @@ export const session = new Store<SessionView | undefined>(undefined);
 /** Whether the session has ended while an editor has unsaved text. `session` then keeps its value. */
 export const isSessionExpired = new Store(false);
 
+/** Counts the requests other than GET. */
+const changes = { started: 0, finished: 0 };
+
 session.listen(() => isSessionExpired.set(false));
 
 /** Applies the server's view of the session, unless signing out would discard unsaved text. */
@@ -50,13 +53,14 @@ export async function requestRaw(
   body?: object,
   signal?: AbortSignal,
 ): Promise<Response> {
-  // A late refusal of an earlier session must not end the one that has replaced it.
-  const sender = session.value;
+  const finishedBefore = changes.finished;
   const response = await send(method, url, body, signal);
   if (response.ok) return response;
   const reply = (await response.json().catch(() => undefined)) as ErrorReply | undefined;
-  if (response.status === 401 && sender && sender === session.value && url !== "/api/session") {
-    updateSession({ ...sender, state: "signed-out" });
+  // A sign-in or a new password replaces the cookie, so a read that overlaps it may carry the old one.
+  const isConclusive = method !== "GET" || changes.started === finishedBefore;
+  if (response.status === 401 && isConclusive && session.value && url !== "/api/session") {
+    updateSession({ ...session.value, state: "signed-out" });
   }
   throw failureOf(reply, response.status);
 }
@@ -87,6 +91,7 @@ export async function reloadSession(): Promise<void> {
 }
 
 async function send(method: Method, url: string, body?: object, signal?: AbortSignal) {
+  if (method !== "GET") changes.started++;
   try {
     return await fetch(url, {
       method,
@@ -103,6 +108,8 @@ async function send(method: Method, url: string, body?: object, signal?: AbortSi
       message: "Cannot reach the dashboard server.",
       hint: "It may have been stopped. This page will reconnect automatically.",
     });
+  } finally {
+    if (method !== "GET") changes.finished++;
   }
 }
 
