@@ -17,10 +17,28 @@ export type ConfigLayer = ConfigTree | ((below: ConfigTree) => ConfigTree);
 export interface NamedText {
   readonly words: readonly string[];
   readonly text: string;
+  /** The environment variable to warn of if the words match no setting. */
+  readonly variable?: string;
 }
 
+/** A value and its place in the tree. */
+export interface Setting {
+  readonly path: readonly string[];
+  readonly value: unknown;
+}
+
+/** A string value, with the path and type that the lower layers give it. */
+export interface PlacedText extends NamedText, Setting {
+  /** The whole name, without case and separators. */
+  readonly name: string;
+  /** True if a lower layer has a value at the path. */
+  readonly isKnown: boolean;
+}
+
+const textsKey = Symbol("texts");
+
 /** Maximum nesting depth. Deeper values are dropped. */
-const maxDepth = 32;
+export const maxDepth = 32;
 
 export function isTree(value: unknown): value is ConfigTree {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
@@ -88,19 +106,30 @@ export function valueAt(tree: ConfigTree, path: string): unknown {
  * lower layers.
  */
 export function layerOf(texts: readonly NamedText[]): ConfigLayer {
-  return (below) => {
-    let layer: ConfigTree = {};
-    for (const { words, text } of texts) {
-      const path = findPath(below, words);
-      const known = path.reduce(childOf, below as unknown);
-      const value = path.reduceRight(
-        (inner: unknown, name) => ({ [name]: inner }),
-        read(text, known),
-      );
-      if (isTree(value)) layer = merge(layer, value);
-    }
-    return layer;
-  };
+  const layer = (below: ConfigTree) => treeOf(texts.map((text) => place(text, below)));
+  return Object.assign(layer, { [textsKey]: texts });
+}
+
+/** Returns the strings of a layer that `layerOf` has built, or undefined for any other layer. */
+export function placeTexts(layer: ConfigLayer, below: ConfigTree): PlacedText[] | undefined {
+  const texts = (layer as { readonly [textsKey]?: readonly NamedText[] })[textsKey];
+  return texts?.map((text) => place(text, below));
+}
+
+export function treeOf(settings: readonly Setting[]): ConfigTree {
+  let tree: ConfigTree = {};
+  for (const { path, value } of settings) {
+    const branch = path.reduceRight((inner: unknown, name) => ({ [name]: inner }), value);
+    if (isTree(branch)) tree = merge(tree, branch);
+  }
+  return tree;
+}
+
+function place(named: NamedText, below: ConfigTree): PlacedText {
+  const path = findPath(below, named.words);
+  const known = path.reduce(childOf, below as unknown);
+  const name = normalizeName(named.words.join(""));
+  return { ...named, name, path, value: readText(named.text, known), isKnown: known !== undefined };
 }
 
 /**
@@ -131,7 +160,7 @@ function findPath(below: ConfigTree, words: readonly string[]): string[] {
  * Converts `text` to the type of `known`. Without a known type, it parses only JSON arrays, objects
  * and quoted strings.
  */
-function read(text: string, known: unknown): unknown {
+export function readText(text: string, known: unknown): unknown {
   if (typeof known === "number")
     return text.trim() === "" || Number.isNaN(Number(text)) ? text : Number(text);
   if (typeof known === "boolean") {
@@ -145,13 +174,13 @@ function read(text: string, known: unknown): unknown {
   }
   if (!Array.isArray(known)) return text;
   const items = text.trim() === "" ? [] : text.split(",").map((item) => item.trim());
-  return typeof known[0] === "number" ? items.map((item) => read(item, 0)) : items;
+  return typeof known[0] === "number" ? items.map((item) => readText(item, 0)) : items;
 }
 
 function childOf(node: unknown, name: string): unknown {
   return isTree(node) && Object.hasOwn(node, name) ? node[name] : undefined;
 }
 
-function normalizeName(name: string): string {
+export function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/[-_. ]/g, "");
 }

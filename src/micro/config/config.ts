@@ -14,15 +14,19 @@ import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { ComponentRules } from "../component-rules.ts";
 import { asUsageError, usageError } from "../usage-error.ts";
-import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./config-tree.ts";
+import { type ConfigLayer, type ConfigTree, isTree, valueAt } from "./config-tree.ts";
+import { MergedLayers } from "./merged-layers.ts";
 import { schemasAt } from "./schemas-at.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
 
 /** The validation and logging of `Config.open`. */
 export interface ConfigOptions {
-  /** The schema of the whole configuration. A change that violates it is ignored. */
+  /**
+   * The schema of the whole configuration. Variables, flags and keys take their names and types from
+   * it. A change that violates it is ignored.
+   */
   readonly schema?: StandardSchemaV1;
-  /** The logger that reports ignored changes. */
+  /** The logger that reports ignored changes and unmatched variables. */
   readonly log?: Logger;
 }
 
@@ -55,6 +59,7 @@ export class Config implements AsyncDisposable {
   /** The last valid value of each path, before the schema transformed it. */
   readonly #lastValid = new Map<string, unknown>();
   #layers: ConfigLayer[] = [];
+  #merged = new MergedLayers([]);
   #tree: ConfigTree = {};
   /** True if `#tree` is the output of the whole schema. */
   #isConverted = false;
@@ -112,9 +117,9 @@ export class Config implements AsyncDisposable {
   /** Returns the value at a dotted path without checking it, or undefined if there is none. */
   get(path: string): unknown;
   get(path: string, schema?: StandardSchemaV1): unknown {
-    const value = valueAt(this.#tree, path);
-    if (schema === undefined) return value;
+    if (schema === undefined) return valueAt(this.#tree, path);
     checkSchema(`The schema for ${path}`, schema);
+    const value = this.#valueFor(path, schema);
     if (this.#hasApplied(path, schema)) return value;
     try {
       const valid = validate(path, schema, value);
@@ -187,8 +192,13 @@ export class Config implements AsyncDisposable {
       return source.open({ changed, failed, warned }, signal);
     });
     this.#layers = await Promise.all(opened);
-    const tree = mergeAll(this.#layers);
-    this.#tree = await this.#checked(tree);
+    const merged = new MergedLayers(this.#layers);
+    const variables = merged.unmatchedVariables(this.#schema).join(", ");
+    if (variables !== "") {
+      const advice = "correct their names, or declare them in the schema or the defaults";
+      this.#log.warn(`some environment variables match no known setting; ${advice}`, { variables });
+    }
+    await this.#apply(merged);
     isOpen = true;
     for (const replace of early) replace();
   }
@@ -200,7 +210,7 @@ export class Config implements AsyncDisposable {
     this.#last = this.#last.then(async () => {
       this.#layers[at] = layer;
       try {
-        this.#tree = await this.#checked(mergeAll(this.#layers));
+        await this.#apply(new MergedLayers(this.#layers));
         this.#version++;
         this.#changed.wake();
       } catch (error) {
@@ -209,18 +219,26 @@ export class Config implements AsyncDisposable {
     });
   }
 
-  async #checked(tree: ConfigTree): Promise<ConfigTree> {
+  /** Makes `merged` the current state. Rejects without a change if it is invalid. */
+  async #apply(merged: MergedLayers): Promise<void> {
+    const tree = merged.valueFor("", this.#schema) as ConfigTree;
     const code = Status.FAILED_PRECONDITION;
     const checked = await checkMessage(this.#schema, tree, code, describe(""));
     this.#isConverted = isTree(checked);
-    return isTree(checked) ? checked : tree;
+    this.#tree = isTree(checked) ? checked : tree;
+    this.#merged = merged;
+  }
+
+  /** The schema of a single read supplies names and types only if there is no whole schema. */
+  #valueFor(path: string, schema: StandardSchemaV1 | undefined): unknown {
+    return this.#schema ? valueAt(this.#tree, path) : this.#merged.valueFor(path, schema);
   }
 
   async #valid(
     path: string,
     schema: StandardSchemaV1 | undefined,
   ): Promise<{ readonly value: unknown } | undefined> {
-    const value = valueAt(this.#tree, path);
+    const value = this.#valueFor(path, schema);
     if (schema && this.#hasApplied(path, schema)) return { value };
     try {
       const code = Status.FAILED_PRECONDITION;

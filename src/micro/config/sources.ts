@@ -125,7 +125,8 @@ export function fromFile(
 
 /**
  * Returns a source for the environment variables that start with `prefix`. With the prefix "APP_",
- * APP_HTTP_PORT sets http.port.
+ * APP_HTTP_PORT sets http.port, or httpPort if the schema or an earlier source has that name.
+ * `Config.open` warns of variables that match no setting.
  */
 export function fromEnvironment(
   prefix: string,
@@ -141,7 +142,8 @@ export function fromEnvironment(
     // A shell that sources a file with Windows line endings leaves a carriage return in the value.
     const text = String(value).replace(/\r$/, "");
     const words = name.slice(prefix.length).toLowerCase().split("_").filter(Boolean);
-    if (words.length > 0) texts.push({ words, text });
+    // Without a prefix, most variables belong to other programs and deserve no warning.
+    if (words.length > 0) texts.push({ words, text, ...(prefix !== "" && { variable: name }) });
   }
   return { name: "the environment", open: async () => layerOf(texts) };
 }
