@@ -329,6 +329,7 @@ export class TypedKeys<Value, Input = Value> {
       const advice = onInvalid ? "" : ". To skip such values, pass onInvalid to client.typed";
       return { value: await run(this.#decode(key, bytes, advice)) };
     } catch (error) {
+      if (!onInvalid && isCachePeer(key, bytes)) return undefined;
       if (!onInvalid) throw error;
       invokeCallback(onInvalid, error as InvalidValueError);
       return undefined;
@@ -355,6 +356,12 @@ export class TypedKeys<Value, Input = Value> {
 }
 
 /** Separates `hidden` from the other options. Invalid ones pass through, for `Kv` to refuse. */
+/** A shared cache registers under its service's name until it notices the records there. */
+function isCachePeer(key: string, bytes: Uint8Array): boolean {
+  const record = /^\{"address":"([^"]+:\d+)"(,"readsBothLists":true)?\}$/.exec(toText(bytes));
+  return record !== null && `/${key}`.endsWith(`/${record[1]}`);
+}
+
 function splitOptions<Options extends TypedWriteOptions>(options: Options | undefined) {
   if (!tree.isRecord(options) || !options.hidden) return [undefined, options] as const;
   const { hidden, ...others } = options as Options;
