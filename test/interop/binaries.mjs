@@ -31,6 +31,7 @@ const modules = {
     otlpcollector: "./otlpcollector",
     walcheck: "./walcheck",
   },
+  "go-micro": { "go-micro": "." },
   porcupine: {
     porcupine: ".",
   },
@@ -64,6 +65,7 @@ const extraModules = {
   common: "etcd-tests",
   conformance: "judges",
   e2e: "etcd-tests",
+  "go-micro": "go-micro",
   "grpc-client": "judges",
   "grpc-server": "judges",
   h2spec: "judges",

@@ -234,6 +234,7 @@ export const nodeModuleOwners = [
     /^node:https?$/,
     [
       "rpc",
+      "micro",
       "store/peer",
       "store/proxy",
       "micro",

@@ -12,7 +12,7 @@ export interface HttpReply {
 export interface ExchangeOptions {
   readonly body?: string | Uint8Array | undefined;
   readonly maxReplyBytes: number;
-  /** The message of the error for a reply that exceeds `maxReplyBytes`. */
+  /** The message of the RangeError for a reply that exceeds `maxReplyBytes`. */
   readonly tooLargeText: string;
 }
 
@@ -31,7 +31,7 @@ async function collect(response: IncomingMessage, options: ExchangeOptions): Pro
   // Leaving the loop early destroys the response and its connection.
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > options.maxReplyBytes) throw new Error(options.tooLargeText);
+    if (bytes > options.maxReplyBytes) throw new RangeError(options.tooLargeText);
     chunks.push(chunk);
   }
   const { statusCode = 0, headers } = response;

@@ -7,6 +7,7 @@ import { inRootContext } from "../../base/async/call-context.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import type { Registry, ServiceNode } from "../registry/registry.ts";
+import { isGoMicro } from "../transport/go-micro/go-micro-messages.ts";
 
 const maxAddresses = 10_000;
 const lookupTimeoutMs = 1_000;
@@ -69,9 +70,10 @@ export class DirectNodes {
   async #lookUp(registry: Registry, service: string, entry: Entry): Promise<void> {
     // If the lookup fails, the call tries the first transport and reports its own error.
     const found = await findNode(registry, service, entry.node.address).catch(() => undefined);
-    const { transport = "" } = found?.metadata ?? {};
+    const metadata = found?.metadata ?? {};
+    const { transport = "" } = metadata;
     if (this.#transports.includes(transport))
-      entry.node = { ...entry.node, metadata: { transport } };
+      entry.node = { ...entry.node, metadata: isGoMicro(metadata) ? metadata : { transport } };
   }
 }
 

@@ -37,12 +37,13 @@ export function endpointIn(
 ): Endpoint | undefined {
   const found = records.flatMap(({ endpoints }) => endpoints).find((one) => one.name === name);
   if (found === undefined) return undefined;
-  const { kind, idempotent } = found.metadata;
+  const { kind, idempotent, stream } = found.metadata;
+  // go-micro registers only whether an endpoint is a stream.
+  const foreignKind = stream === "true" ? "bidi" : "unary";
   return {
     service,
     name,
-    // go-micro services do not register the kind.
-    kind: kinds.has(kind) ? (kind as MethodKind) : "unary",
+    kind: kinds.has(kind) ? (kind as MethodKind) : foreignKind,
     idempotent: idempotent === "true",
     contentType: "application/json",
   };

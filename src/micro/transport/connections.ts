@@ -4,6 +4,9 @@
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ServiceNode } from "../registry/registry.ts";
+import { GoMicroConnection } from "./go-micro/go-micro-connection.ts";
+import { isGoMicro } from "./go-micro/go-micro-messages.ts";
+import { HttpTransport } from "./http-transport.ts";
 import type { Connection, DialOptions, Transport } from "./transport.ts";
 
 const idleMs = 300_000;
@@ -44,11 +47,15 @@ export class Connections {
    */
   to(node: ServiceNode): Route {
     const transport = this.#transportOf(node);
-    const key = `${transport.name} ${node.address}`;
+    // go-micro's default transport is also named "http", but it carries another protocol.
+    const isForeign = isGoMicro(node.metadata) && transport instanceof HttpTransport;
+    const key = `${isForeign ? "go-micro/http" : transport.name} ${node.address}`;
     let entry = this.#entries.get(key);
     if (entry === undefined) {
       this.#closeIdle();
-      const connection = transport.dial(node.address, this.#dialOptions);
+      const connection = isForeign
+        ? new GoMicroConnection(node.address, this.#dialOptions, this.#clock)
+        : transport.dial(node.address, this.#dialOptions);
       entry = { transport, connection, usedMs: 0, running: 0 };
       this.#entries.set(key, entry);
     }

@@ -4,6 +4,7 @@
 import { tryParseJson } from "../../../base/encoding/try-parse-json.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import { codeOfHttpStatus } from "../../../rpc/grpc/status-text.ts";
+import { findHeader } from "../../../rpc/http2/header-rules.ts";
 import type { CallFailure } from "../transport.ts";
 
 const forms: readonly (readonly [code: StatusCode, name: string, httpStatus: number])[] = [
@@ -50,6 +51,28 @@ export function errorOfJson(value: unknown): StatusError | undefined {
   const form = forms.find(([, name]) => name === code);
   if (form === undefined) return undefined;
   return new StatusError(form[0], typeof message === "string" ? message : "");
+}
+
+/**
+ * go-micro refuses this transport's requests with the status 200. Its reply repeats the request's
+ * headers, including a reserved one that no handler of the toolkit can set. If the request ends first,
+ * go-micro replies without a body or a content type. Another server may mean that as a success, so it
+ * counts only for an endpoint that is named like a Go method.
+ */
+export function isGoMicroRefusal(
+  endpoint: string,
+  headers: readonly string[],
+  body: Buffer,
+): boolean {
+  const has = (name: string) => findHeader(headers, name) !== undefined;
+  if (has("micro-error")) return has("connect-protocol-version");
+  return body.length === 0 && !has("content-type") && /^[A-Z]\w*\.[A-Z]\w*$/.test(endpoint);
+}
+
+export function unregisteredGoMicro(): StatusError {
+  const text =
+    "the server answered like a go-micro service that did not run the call: find it through its registry instead of its address";
+  return new StatusError(Status.UNIMPLEMENTED, text);
 }
 
 /**

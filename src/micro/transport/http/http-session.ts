@@ -19,7 +19,7 @@ import { notExecutedError, tooLongError } from "../calls/call-error.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";
 import type { Session, SessionSettings } from "../calls/shared-connection.ts";
 import { HeaderCache } from "./header-cache.ts";
-import { errorOfReply } from "./http-errors.ts";
+import { errorOfReply, isGoMicroRefusal, unregisteredGoMicro } from "./http-errors.ts";
 import { applicationHeaders, requestHeaders } from "./http-head.ts";
 import { http2Options, type MessageLimits, messageLimits } from "./http-limits.ts";
 import { HttpMessages } from "./http-messages.ts";
@@ -156,6 +156,8 @@ class Exchange implements StreamReceiver {
     const call = this.#call;
     const body = this.#whole ?? this.#chunks?.bytes ?? Buffer.alloc(0);
     if (this.status !== 200) call.fail(errorOfReply(this.status, body));
+    else if (isGoMicroRefusal(call.head.endpoint, this.#headers, body))
+      call.fail(unregisteredGoMicro());
     else if (call instanceof UnaryCall) {
       call.reply({ headers: applicationHeaders(this.#headers), body });
     }
