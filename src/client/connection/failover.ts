@@ -349,7 +349,9 @@ export class Failover {
 
 function untilLeft<Result>(call: TrackedCall, result: Promise<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {
-    call.leaveOpen = () => reject(new OpenAttempt(result, () => call.handle?.cancel()));
+    // A function literal that is assigned to a property would outlive the call (see STYLE.md).
+    const leaveOpen = () => reject(new OpenAttempt(result, () => call.handle?.cancel()));
+    call.leaveOpen = leaveOpen;
     result.then(resolve, reject);
   });
 }

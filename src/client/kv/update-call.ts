@@ -87,10 +87,12 @@ export class UpdateCall {
     const timer = caller.clock.setTimer(timeoutMs, () => giveUp(caller.timedOut("the update")));
     const cancel = () => giveUp(cancelled(signal as AbortSignal));
     if (signal) listenForAbort(signal, cancel);
-    this.#stopWatching = () => {
+    // A function literal that is assigned to a property would outlive the call (see STYLE.md).
+    const stopWatching = () => {
       timer.cancel();
       stopListening(signal, cancel);
     };
+    this.#stopWatching = stopWatching;
     this.#enqueue();
   }
 
@@ -151,7 +153,7 @@ export class UpdateCall {
     const endStall = order.stall(turn, "function");
     const endWait = this.#caller.stallWhileWaiting(turn, "line");
     attempt.ended = new Promise((resolve) => {
-      this.#endHold = () => {
+      const endHold = () => {
         this.#endHold = undefined;
         resume();
         attempt.hasWaited = endWait();
@@ -159,6 +161,7 @@ export class UpdateCall {
         process.nextTick(endStall);
         resolve();
       };
+      this.#endHold = endHold;
     });
     void outcome.then((result) => {
       attempt.outcome = result;

@@ -1,6 +1,7 @@
 // Accepts the calls of clients in the member's own process. Like a socket's listener, it asks the gate
 // before each call, and ends the calls in flight when the member detaches its services.
 
+import { TransientMap } from "../../base/collections/transient.ts";
 import { Status } from "../../base/status.ts";
 import type { LocalCallListener, LocalConnection } from "../../rpc/grpc/local-connection.ts";
 import { LocalCall, LocalSession } from "../api/gateway/local-call.ts";
@@ -17,7 +18,7 @@ export class LocalListener {
   readonly #maxStreams: number;
   readonly #gated: GatedServices;
   /** Only calls are tracked, so that a client that was abandoned without `close` can be collected. */
-  readonly #calls = new Map<LocalCall, LocalCallListener>();
+  readonly #calls = new TransientMap<LocalCall, readonly [LocalCall, LocalCallListener]>();
   #isClosed = false;
 
   constructor(maxStreams: number, gated: GatedServices) {
@@ -60,7 +61,8 @@ export class LocalListener {
 
   /** Fails the calls in flight as a lost connection does, which leaves their outcome unknown. */
   disconnect(): void {
-    for (const [call, listener] of this.#calls) {
+    for (const [call, listener] of this.#calls.values()) {
+      if (call.ended) continue;
       call.session.closed = true;
       call.cancel(lostText);
       listener.onEnd(Status.UNAVAILABLE, lostText);
@@ -74,8 +76,10 @@ export class LocalListener {
   }
 
   #track(call: LocalCall, listener: LocalCallListener): void {
-    this.#calls.set(call, listener);
-    call.whenEnded = () => this.#calls.delete(call);
+    this.#calls.set(call, [call, listener]);
+    // A function literal that is assigned to a property would outlive the call (see STYLE.md).
+    const forget = () => this.#calls.delete(call);
+    call.whenEnded = forget;
     // The call itself may have found the damage that detached the services.
     if (this.#gated.services === undefined) this.disconnect();
   }
