@@ -30,9 +30,11 @@ export class OutputHost {
   }
 
   acquireBuffer(minBytes = outputBufferBytes): Buffer {
-    const size =
-      minBytes <= smallBufferBytes ? smallBufferBytes : Math.max(minBytes, outputBufferBytes);
-    return this.#sparesOf(size)?.pop() ?? Buffer.allocUnsafeSlow(size);
+    if (minBytes <= smallBufferBytes)
+      return this.#spareSmall.pop() ?? Buffer.allocUnsafeSlow(smallBufferBytes);
+    if (minBytes <= outputBufferBytes)
+      return this.#spareLarge.pop() ?? Buffer.allocUnsafeSlow(outputBufferBytes);
+    return Buffer.allocUnsafeSlow(minBytes);
   }
 
   /**
@@ -40,13 +42,10 @@ export class OutputHost {
    * or the pool is full.
    */
   releaseBuffer(buffer: Buffer): void {
-    const spares = this.#sparesOf(buffer.length);
-    if (spares && spares.length * buffer.length < maxSpareBytes) spares.push(buffer);
-  }
-
-  #sparesOf(size: number): Buffer[] | undefined {
-    if (size === smallBufferBytes) return this.#spareSmall;
-    return size === outputBufferBytes ? this.#spareLarge : undefined;
+    const size = buffer.length;
+    if (size !== smallBufferBytes && size !== outputBufferBytes) return;
+    const spares = size === smallBufferBytes ? this.#spareSmall : this.#spareLarge;
+    if (spares.length * size < maxSpareBytes) spares.push(buffer);
   }
 }
 
