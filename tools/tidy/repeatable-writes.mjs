@@ -19,7 +19,6 @@ export const repeatableWrites = {
   "src/client/recipes/queues.ts": [
     "Changes compare the key's revision. A late entry needs a live lease, and its owner removes it.",
   ],
-  "src/groupcache/peers/discovery.ts": ["Its condition is never true, so it writes nothing."],
   "src/micro/topics/portal/group-claims.ts": [
     "A claim compares its mod revision, and the floor that advances when the claim is deleted.",
     "Settling compares the mod revision of the existing claim.",

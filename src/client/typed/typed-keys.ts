@@ -355,13 +355,13 @@ export class TypedKeys<Value, Input = Value> {
   }
 }
 
-/** Separates `hidden` from the other options. Invalid ones pass through, for `Kv` to refuse. */
-/** A shared cache registers under its service's name until it notices the records there. */
+/** A shared cache registers under its service's name, which may also be a prefix of records. */
 function isCachePeer(key: string, bytes: Uint8Array): boolean {
-  const record = /^\{"address":"([^"]+:\d+)"(,"readsBothLists":true)?\}$/.exec(toText(bytes));
+  const record = /^\{"address":"([^"]+:\d+)"\}$/.exec(toText(bytes));
   return record !== null && `/${key}`.endsWith(`/${record[1]}`);
 }
 
+/** Separates `hidden` from the other options. Invalid ones pass through, for `Kv` to refuse. */
 function splitOptions<Options extends TypedWriteOptions>(options: Options | undefined) {
   if (!tree.isRecord(options) || !options.hidden) return [undefined, options] as const;
   const { hidden, ...others } = options as Options;

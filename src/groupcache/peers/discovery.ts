@@ -1,18 +1,15 @@
-// Peer discovery through Portal or etcd. Each peer keeps a key on a lease and watches the keys of the
-// others. A process that dies drops off the list when its lease expires.
-//
-// There are two lists, and a peer reads both. It registers under `{service}/` until it sees other data
-// there, and from then on under `/groupcache/{service}/`. Releases up to 0.5.0 read only the first
-// list, and so does a peer whose role does not permit the second. While such a peer is registered,
-// the others keep a key in the first list too.
+// Peer discovery through Portal or etcd. Each peer keeps the key `{service}/{address}` on a lease
+// and watches the keys of the others. A process that dies drops off the list when its lease
+// expires.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Kind, OptionRules, withoutNullish } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { hasReason } from "../../client/errors.ts";
-import { compare, KeptKeys, type KeyspaceClient, op } from "../../client/index.ts";
-import { type OwnKeyChange, PeerList } from "./peer-list.ts";
+import { parseJson } from "../../client/bytes.ts";
+import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../../client/index.ts";
+import type { KeyChange } from "../../client/watch/key-source.ts";
+import { parseTargets } from "../../rpc/grpc/target.ts";
 
 /** The source of a cache's peer list. Implement it to use another discovery system. */
 export interface PeerDirectory {
@@ -47,7 +44,7 @@ export interface PeerMembership {
 
 /** Selects the peer list that `discover` joins. */
 export interface DiscoverOptions {
-  /** The name of the peer list. All caches with the same service name are peers. */
+  /** The key prefix of the peer list. All caches with the same service name are peers. */
   readonly service: string;
   /** How long a dead process stays on the peer list. Defaults to 5,000. */
   readonly ttlMs?: number;
@@ -76,7 +73,7 @@ export function discover(client: KeyspaceClient, rawOptions: DiscoverOptions): P
     async register(address, events) {
       const registration = new Registration(client, options, address, events);
       try {
-        await registration.join(client);
+        await registration.join(client, address);
         return registration;
       } catch (error) {
         await registration.leave();
@@ -88,15 +85,12 @@ export function discover(client: KeyspaceClient, rawOptions: DiscoverOptions): P
 
 class Registration implements PeerMembership {
   readonly #keys: KeptKeys;
-  readonly #address: string;
-  readonly #servicePrefix: string;
-  readonly #libraryPrefix: string;
+  readonly #prefix: string;
+  readonly #ownKey: string;
   readonly #events: PeerDirectoryEvents;
-  /** The prefixes under which this process keeps a key. */
-  readonly #registered = new Set<string>();
-  #serviceList: PeerList | undefined;
-  #libraryList: PeerList | undefined;
-  #readsBothLists = false;
+  #view: LiveView | undefined;
+  /** The create revision of this process's own key. */
+  #createRevision = 0;
   #isReady = false;
 
   constructor(
@@ -109,94 +103,61 @@ class Registration implements PeerMembership {
       ttlMs: 1_000 * leaseSecondsOf(options, 5),
       log: events.log,
     });
-    this.#address = address;
-    this.#servicePrefix = `${options.service}/`;
-    this.#libraryPrefix = `/groupcache/${options.service}/`;
+    this.#prefix = `${options.service}/`;
+    this.#ownKey = this.#prefix + address;
     this.#events = events;
   }
 
   async leave(): Promise<void> {
-    await Promise.all(this.#lists.map((list) => list.close()));
+    await this.#view?.close();
     await this.#keys.close();
   }
 
   /**
-   * Reads a list at least up to this process's own key. If two peers join it at the same time, at
-   * least one of them is then certain to see the other.
+   * Writes this process's key before reading the list. If two peers join at the same time, at least
+   * one of them is then certain to see the other.
    */
-  async join(client: KeyspaceClient): Promise<void> {
-    const address = this.#address;
-    const open = (prefix: string, onChange: (key: OwnKeyChange) => void) =>
-      new PeerList({ prefix, address, onChange }, { client, log: this.#events.log });
-    this.#readsBothLists = await mayUse(client, this.#libraryPrefix, address);
-    // Report a missing permission here, because the list would retry its read forever.
-    await client.get(this.#servicePrefix + address);
-    this.#serviceList = open(this.#servicePrefix, (key) => this.#onChange(key !== "unchanged"));
-    await this.#serviceList.ready;
-    await this.#updateKeys();
-    await this.#serviceList.catchUp();
-    if (this.#readsBothLists) {
-      // The move to this list leaves no gap, because the other key remains until it is complete.
-      this.#libraryList = open(this.#libraryPrefix, (key) => this.#onChange(key === "recreated"));
-      await this.#libraryList.ready;
-    }
+  async join(client: KeyspaceClient, address: string): Promise<void> {
+    await this.#keys.put(this.#ownKey, JSON.stringify({ address }));
+    this.#view = new LiveView(
+      { prefixes: [this.#prefix], onChange: (changes) => this.#onChange(changes) },
+      { store: new ClientKeySource(client), log: this.#events.log },
+    );
+    await this.#view.ready;
     this.#isReady = true;
-    await this.#updateKeys();
     await this.#events.onPeers(this.#addresses());
   }
 
-  get #lists(): PeerList[] {
-    return [this.#libraryList, this.#serviceList].filter((list) => list !== undefined);
-  }
-
-  #onChange(hasRejoined: boolean): void {
+  #onChange(changes: readonly KeyChange[]): void {
+    const own = changes.findLast(({ type, entry }) => type === "put" && entry.key === this.#ownKey);
+    const revision = own?.entry.createRevision ?? this.#createRevision;
+    const wasDeregistered = this.#createRevision !== 0 && revision !== this.#createRevision;
+    this.#createRevision = revision;
     if (!this.#isReady) return;
-    // `KeptKeys` logs a failed write and retries it.
-    void this.#updateKeys().catch(() => undefined);
     const contacted = this.#events.onPeers(this.#addresses());
     // Report the gap only after the peers know this process again, so that no further invalidation
     // is missed.
-    if (hasRejoined) void contacted.then(this.#events.onGap);
-  }
-
-  async #updateKeys(): Promise<void> {
-    const { hasSeenOtherData, peers } = this.#serviceList as PeerList;
-    const movesOut = this.#readsBothLists && hasSeenOtherData;
-    const hasArrived = this.#libraryList?.peers.some(({ address }) => address === this.#address);
-    const isMoving = this.#registered.has(this.#servicePrefix) && !hasArrived;
-    const isNeeded = peers.some((peer) => !peer.readsBothLists);
-    await Promise.all([
-      this.#setKey(this.#libraryPrefix, movesOut),
-      this.#setKey(this.#servicePrefix, !movesOut || isMoving || isNeeded),
-    ]);
-  }
-
-  async #setKey(prefix: string, isWanted: boolean): Promise<void> {
-    if (isWanted === this.#registered.has(prefix)) return;
-    const address = this.#address;
-    if (this.#registered.delete(prefix)) return this.#keys.delete(prefix + address);
-    this.#registered.add(prefix);
-    const record = { address, ...(this.#readsBothLists && { readsBothLists: true }) };
-    await this.#keys.put(prefix + address, JSON.stringify(record));
+    if (wasDeregistered) void contacted.then(this.#events.onGap);
   }
 
   #addresses(): string[] {
-    return [...new Set(this.#lists.flatMap(({ peers }) => peers.map(({ address }) => address)))];
+    const entries = this.#view?.under(this.#prefix).values() ?? [];
+    return [...entries].flatMap(({ key, value }) => {
+      const address = key.slice(this.#prefix.length);
+      return isPeerRecord(address, value) ? [address] : [];
+    });
   }
 }
 
 /**
- * Reports whether the client may read a list and register in it. The store checks the permissions for
- * all operations of a transaction, even though this one's condition is never true.
+ * A peer's record repeats the address from its key. This excludes other programs' keys, and the peers
+ * of a service such as "shop/eu" whose keys are also under "shop/".
  */
-async function mayUse(client: KeyspaceClient, prefix: string, address: string): Promise<boolean> {
-  const key = prefix + address;
-  const never = client.txn().when(compare.modRevision(key, "<", 0));
+function isPeerRecord(address: string, value: Uint8Array): boolean {
   try {
-    await never.do(op.put(key, ""), op.getAll({ prefix })).commit({ repeatable: true });
-    return true;
-  } catch (error) {
-    if (hasReason(error, "permissionDenied")) return false;
-    throw error;
+    if ((parseJson(value) as { readonly address?: unknown }).address !== address) return false;
+    return parseTargets(address).length > 0;
+  } catch {
+    return false;
   }
 }

@@ -29,37 +29,23 @@ async function keysOf(service: string): Promise<string[]> {
   return kvs.map((kv) => kv.keyText);
 }
 
-test("peers never write among existing records, and are found after those are deleted", async () => {
+// A peer of 0.5.0 reads only this prefix, and its first removal reaches only the peers that it finds.
+test("a peer is listed under the service's name even if records are there", async () => {
   await client.put("users/ann", "{}");
-  const first = await join("users", a);
-  expect(await keysOf("users")).toEqual(["ann"]);
-  await client.delete({ prefix: "users/" });
-  expect((await join("users", b)).peers).toEqual([a, b]);
-  await expect.poll(() => first.peers, patience).toEqual([a, b]);
-  expect(first.onGap).not.toHaveBeenCalled();
+  const current = await join("users", a);
+  expect(await keysOf("users")).toEqual([a, "ann"]);
+  await client.put(`users/${b}`, JSON.stringify({ address: b }));
+  await expect.poll(() => current.peers, patience).toEqual([a, b]);
+  expect(current.onGap).not.toHaveBeenCalled();
 });
 
-test("peers move when the first record appears, and a typed view never fails on them", async () => {
-  const [first] = await Promise.all([join("items", a), join("items", b)]);
+test("a typed view skips the peers among its records, but no other invalid value", async () => {
+  await Promise.all([join("items", a), join("items", b)]);
   const items = client.typed("items/", z.object({ price: z.number() }));
-  expect(await items.list()).toEqual([]);
   await items.put("tea", { price: 3 });
-  await expect.poll(() => keysOf("items"), patience).toEqual(["tea"]);
-  await expect.poll(() => first.peers, patience).toEqual([a, b]);
-  expect(first.onGap).not.toHaveBeenCalled();
+  expect(await items.list()).toMatchObject([{ value: { price: 3 } }]);
   await client.put("items/home", '{"address":"home"}');
   await expect(items.list()).rejects.toThrow("items/home");
-});
-
-test("a peer returns to the service's prefix for as long as an earlier release is there", async () => {
-  await client.put("mixed/x", "1");
-  const current = await join("mixed", a);
-  await client.put(`mixed/${b}`, JSON.stringify({ address: b }));
-  await vi.waitFor(() => expect(current.onGap).toHaveBeenCalled(), patience);
-  expect(await keysOf("mixed")).toEqual([a, b, "x"]);
-  expect(current.peers).toEqual([a, b]);
-  await client.delete(`mixed/${b}`);
-  await expect.poll(() => keysOf("mixed"), patience).toEqual(["x"]);
 });
 
 test("a role that permits only the service's prefix still finds its peers", async () => {
