@@ -74,6 +74,12 @@ test.each(["", "many", "9007199254740993"])("refuses %j as a number", async (tex
   await expect(open([env({ A_MY_X: text })], z.object({ myX: z.number() }))).rejects.toThrow("myX");
 });
 
+test("an empty variable takes a name from the schema only if that setting can be empty", async () => {
+  const schema = z.object({ maxSize: z.number().default(5), logFile: z.string().default("a") });
+  const { tree } = await open([env({ A_MAX_SIZE: "", A_LOG_FILE: "" })], schema);
+  expect(tree).toEqual({ maxSize: 5, logFile: "" });
+});
+
 test("keeps a path that the schema declares or lets through", async () => {
   const sources = [env({ A_DB_URL: "x" })];
   const dbUrl = z.string().default("dev");

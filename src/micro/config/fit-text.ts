@@ -18,6 +18,8 @@ export function fitText(placed: PlacedText, root: readonly Shape[]): readonly Se
     path: declared,
     value: convert(text, readText(text, undefined), shapesAt(root, declared)),
   };
+  // Compose passes an unset variable as an empty one, which must not invalidate the schema's default.
+  if (text === "" && !hasShape(shapesAt(root, declared), renamed.value)) return [inPlace];
   // If the schema keeps undeclared names, the program may read either path.
   return isKept ? [inPlace, renamed] : [renamed];
 }
