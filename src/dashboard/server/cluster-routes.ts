@@ -37,14 +37,15 @@ export async function clusterRoutes(server: FastifyInstance, context: RouteConte
     return { ticks: await context.monitor.history(await context.tokenOf(request), after, client) };
   });
 
-  /** Succeeds only if the store can serve a linearizable read, which needs a quorum. */
+  /** Succeeds only if the store has a quorum. */
   server.get("/api/cluster/quorum", async (request, reply) => {
     const client = await context.clientOf(request);
     try {
       // Every user may list the members, whereas each refused read of a key would be audited.
       const { members } = await client.cluster.memberList(probeOptions);
-      // A gRPC proxy lists itself, without peer URLs and without asking the store.
-      if (!members[0]?.peerUrls.length) await client.kv.count("\0", probeOptions);
+      // A gRPC proxy lists itself, without peer URLs and without asking the store. Only a leader
+      // answers for a lease, even an unknown one, and that needs no permission either.
+      if (!members[0]?.peerUrls.length) await client.leases.timeToLive(1n, probeOptions);
     } catch (error) {
       if (!hasReason(error, "permissionDenied")) throw error;
     }
