@@ -9,6 +9,7 @@ import {
 } from "../wire/generated/auth.ts";
 import { type CallOptions, clientOptionRules, lookUpChoice } from "./call-options.ts";
 import type { Caller } from "./connection/caller.ts";
+import { invalidArgument } from "./errors.ts";
 import { type KeySelector, toWireRange, type WireRange } from "./kv/key-range.ts";
 import { headerOf, type ResponseHeader } from "./kv/results.ts";
 
@@ -142,6 +143,11 @@ export class Auth {
   /** Creates a user without roles. Rejects with the reason "userExists" if the name is taken. */
   async userAdd(name: string, user: NewUser, options: CallOptions = {}): Promise<ResponseHeader> {
     newUserRules.read(user);
+    if (!user || typeof user === "number") {
+      throw invalidArgument(
+        "Cannot add a user without options: call userAdd(name, { password }), or pass { noPassword: true }",
+      );
+    }
     const noPassword = "noPassword" in user && Boolean(user.noPassword);
     const password = "password" in user ? user.password : "";
     const request = { name, password, options: { noPassword } };
