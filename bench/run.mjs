@@ -214,10 +214,7 @@ function readArguments() {
   if (values.beside) roles.push("commit");
   if (values.publish) {
     check(!server && !values.quick, "--publish cannot be combined with --server or --quick");
-    check(
-      isCommit ? positionals.join() === "overhead" : !positionals.includes("overhead"),
-      "the manual compares overhead with a commit, and every other section with its peer",
-    );
+    check(!isCommit, "--publish needs the peer, so use --beside instead of commit");
   }
   const fallback = isCommit ? ["objects", "single-key"] : defaultSections;
   return {

@@ -5,8 +5,6 @@
 //     reclaimedPages             the pages that the kernel removed from its page cache meanwhile
 //     servers                    the name of the server in each role: "peer", "portal" or "commit"
 //     rows                       `rows[row][figure][role]` lists the samples in the order of the rounds
-//     isSummary                  true if only medians were kept, or only a `ratio` with its spread.
-//                                `commit` is then the commit that published them.
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/support.mjs";
