@@ -1,10 +1,12 @@
 import { expect, test, vi } from "vitest";
-import * as leftovers from "../../../scheduler/agent/stop-leftovers.ts";
+import { stopLeftovers } from "../../../scheduler/agent/stop-leftovers.ts";
 import { runCommandLine } from "../../cli.ts";
 import { testIo } from "../../testing/test-io.ts";
 
+vi.mock("../../../scheduler/agent/stop-leftovers.ts");
+
 test("--stop-leftovers fails only if a process has survived", async () => {
-  using stop = vi.spyOn(leftovers, "stopLeftovers");
+  const stop = vi.mocked(stopLeftovers);
   const { io, out } = testIo();
   const run = () => runCommandLine(["agent", "--stop-leftovers"], { ...io, stderr: io.stdout });
   stop.mockResolvedValue(true);
