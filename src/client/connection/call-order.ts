@@ -10,7 +10,8 @@
 //    not kept for a server that does not, because waiting would gain nothing.
 //
 // Rule 1 alone limits a key to one write per round trip, which is the rule for etcd. A write need not wait
-// for a numbered one in flight, because their sequence keeps the order (write-sequence.ts).
+// for a numbered one in flight, because their sequence keeps the order (write-sequence.ts). Members of
+// 0.5.0 have a narrower exception (compat/flights.ts).
 //
 // A write that waits for a silent member or for application code would stop the line for all keys. It is
 // stalled instead: the line no longer waits for it, or for the calls behind it in its lanes.
@@ -22,6 +23,7 @@
 import { TransientMap } from "../../base/collections/transient.ts";
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../errors.ts";
+import { type Flight, Flights } from "./compat/flights.ts";
 import { type Keys, Lane, Lanes } from "./lanes.ts";
 import { overlapBurst } from "./overlap-burst.ts";
 import { Stalls } from "./stalls.ts";
@@ -59,6 +61,8 @@ export class CallOrder {
    */
   #lone: Turn | undefined;
   readonly #stalls = new Stalls((turn) => this.#wake(turn));
+  /** Exists once a write has been sent to a member of 0.5.0. */
+  #flights: Flights | undefined;
   /** The number of running functions, and the position at which the latest one started. */
   readonly #functions = { running: 0, startedAt: 0 };
   /** The result of `collectWrites`, while it runs. */
@@ -113,9 +117,11 @@ export class CallOrder {
     const followsLine = turn.access.kind === "write" && this.#keepsLine;
     if (followsLine && turn.position > this.#head) return false;
     while (earlier.length > 0 && !turn.waitsFor(earlier.at(-1) as Turn)) earlier.pop();
-    for (let at = earlier.length - 1; at >= 0; at--)
-      if (!mayPass(turn, earlier[at] as Turn)) return false;
-    return true;
+    for (let at = earlier.length - 1; at >= 0; at--) {
+      const other = earlier[at] as Turn;
+      if (!mayPass(turn, other) && !this.#flights?.mayRide(turn, other)) return false;
+    }
+    return !this.#flights?.holds(turn);
   }
 
   /** Resolves when the turn is ready or finished. Only one caller may wait at a time. */
@@ -139,11 +145,20 @@ export class CallOrder {
     for (const other of turn.later) this.#wake(other);
   }
 
+  /** Reports that the write in flight is on a connection without a number. */
+  markUnnumbered(turn: Turn, sequence: { openFlight(): Flight }): void {
+    if (turn.state !== "sent" || !this.#keepsOrder()) return;
+    this.#flights ??= new Flights();
+    this.#flights.board(turn, sequence.openFlight());
+    for (const other of turn.later) this.#wake(other);
+  }
+
   /** Returns a write to its place, because its attempt was refused or will be repeated. */
   markUnsent(turn: Turn): void {
     if (turn.state !== "sent") return;
     this.#head = Math.min(this.#head, turn.position);
     turn.state = "waiting";
+    if (this.#flights) for (const other of this.#flights.land(turn)) this.#wake(other);
     this.#advance();
   }
 
@@ -169,6 +184,7 @@ export class CallOrder {
     if (turn.calls === 0 || this.#count(turn, -1) > 0) return;
     if (turn.access.kind === "write") this.#line.delete(turn.position);
     turn.state = "finished";
+    if (this.#flights) for (const other of this.#flights.land(turn)) this.#wake(other);
     this.#wake(turn);
     if (turn === this.#lone) {
       this.#lone = undefined;

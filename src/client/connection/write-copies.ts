@@ -88,6 +88,10 @@ export class WriteCopies {
     if (this.#turn) this.#order.markNumbered(this.#turn);
   }
 
+  onUnnumbered(): void {
+    if (this.#turn) this.#order.markUnnumbered(this.#turn, this.write.sequence);
+  }
+
   onSent(): void {
     if (this.#turn) this.#order.markSent(this.#turn);
     this.write.markSent(this.isOpen);
@@ -130,7 +134,7 @@ export class WriteCopies {
     const turn = this.#turn;
     // A second try must know the fate of the writes that were sent behind this one.
     if (this.write.isUnsettled) this.write.sequence.drain();
-    if (turn?.isNumbered && this.isOpen) this.#order.markEffect(turn);
+    if (turn && this.isOpen) this.#order.markEffect(turn);
     if (turn) turn.isNumbered = false;
     this.write.leave();
   }

@@ -10,6 +10,8 @@
 //    and begin another, which is safe only if every copy was refused.
 // 2. A write may have passed an earlier one of its key, because that one has a number. It is therefore sent
 //    only with a number of the same sequence, and only if the sequence was not interrupted meanwhile.
+// 3. A write may also have passed an unnumbered one in the same flight. The sequence therefore gives no number
+//    while a flight is open, and the end of a flight counts as an interruption.
 
 import { nodeCrypto } from "../../io/node-modules.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -22,6 +24,12 @@ import {
   requestPrefixBytes,
   writePrefixTag,
 } from "../../wire/write-numbers.ts";
+import { Flight } from "./compat/flights.ts";
+
+interface WriteOwner {
+  onNumbered(): void;
+  onUnnumbered(): void;
+}
 
 /** How long writes go unnumbered once a member has refused numbers. */
 const unnumberedMs = 5_000;
@@ -41,7 +49,7 @@ export class WriteSequence {
   readonly head = Buffer.alloc(PrefixAt.number);
   /** Counts the copies that were sent. */
   copies = 0;
-  /** Counts the times that the sequence has stopped being open. */
+  /** Counts the times that the sequence has stopped being open, or that a flight has ended. */
   interruptions = 0;
   readonly #clock: Pick<Clock, "now">;
   /** The unnumbered writes that wait for `admitsNew`. */
@@ -49,6 +57,7 @@ export class WriteSequence {
   /** The announcement of the latest connection. It is undefined if the next write needs a new id. */
   #announcement: Uint8Array | undefined = undefined;
   #lastNumber = 0;
+  #flight: Flight | undefined = undefined;
   #unnumberedUntilMs: number | undefined = undefined;
 
   constructor(clock: Pick<Clock, "now">) {
@@ -63,7 +72,7 @@ export class WriteSequence {
   admit(write: SequencedWrite, announcement: Uint8Array | undefined): boolean {
     const { last } = this;
     if (last === undefined) {
-      if (announcement === undefined || this.#isPaused()) return true;
+      if (announcement === undefined || this.#flight || this.#isPaused()) return true;
       // A process that was cloned from a snapshot has a new connection, and must not share the id.
       if (announcement !== this.#announcement) this.#restart(announcement);
       this.first = write;
@@ -76,6 +85,15 @@ export class WriteSequence {
     write.number = ++this.#lastNumber;
     this.last = write;
     return true;
+  }
+
+  /** Returns the flight of the unnumbered writes that are sent in this turn of the event loop. */
+  openFlight(): Flight {
+    this.#flight ??= new Flight(() => {
+      this.#flight = undefined;
+      this.interruptions++;
+    });
+    return this.#flight;
   }
 
   /** Makes new writes wait until the unsettled ones have left. */
@@ -149,7 +167,7 @@ export class SequencedWrite implements RequestStamper {
   previous: SequencedWrite | undefined = undefined;
   next: SequencedWrite | undefined = undefined;
   isInFlight = false;
-  readonly #owner: { onNumbered(): void };
+  readonly #owner: WriteOwner;
   #isResend = false;
   #hasLeft = false;
   #isAbandoned = false;
@@ -161,7 +179,7 @@ export class SequencedWrite implements RequestStamper {
   #hasMetGap = false;
   #onReady: (() => void) | undefined = undefined;
 
-  constructor(sequence: WriteSequence, owner: { onNumbered(): void }) {
+  constructor(sequence: WriteSequence, owner: WriteOwner) {
     this.sequence = sequence;
     this.#owner = owner;
   }
@@ -242,6 +260,7 @@ export class SequencedWrite implements RequestStamper {
     const isInterrupted = this.#interruptions !== this.sequence.interruptions;
     if (isInterrupted || !this.sequence.admit(this, announcement)) return CopyRefusals.unsent;
     if (this.number > 0) this.#owner.onNumbered();
+    else this.#owner.onUnnumbered();
     return undefined;
   }
 
