@@ -1,16 +1,12 @@
-// Prints the function calls, promises and allocated bytes of common calls beside their budgets.
-//
-//     npm run bench -- counts [--write] [--functions ROW]
+// Prints the function calls, promises and allocated bytes of common calls, and fails if they exceed their budgets.
 import { parseArgs } from "node:util";
 import { ensureBuilt } from "../tools/build.mjs";
 import { fail, root } from "../tools/support.mjs";
 import { findExcesses, readBudgets, writeBudgets } from "./counts/budgets.mjs";
 import { countWork } from "./counts/count-work.mjs";
 
-const { values } = parseArgs({
-  args: process.argv.slice(3),
-  options: { write: { type: "boolean" }, functions: { type: "string" } },
-});
+const usage = "Usage: npm run bench -- counts [--write] [--functions ROW]";
+const values = readArguments();
 ensureBuilt();
 const counts = await countWork(root);
 if (values.write) writeBudgets(counts);
@@ -26,4 +22,13 @@ if (values.functions !== undefined) {
   console.table(counts, ["calls", "promises", "bytes"]);
   const excesses = findExcesses(counts, readBudgets());
   if (excesses.length > 0) fail(excesses.join("\n"));
+}
+
+function readArguments() {
+  const options = { write: { type: "boolean" }, functions: { type: "string" } };
+  try {
+    return parseArgs({ args: process.argv.slice(3), options }).values;
+  } catch (error) {
+    return fail(`${error.message}\n\n${usage}`);
+  }
 }
