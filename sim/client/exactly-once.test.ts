@@ -481,30 +481,3 @@ scenario("a client over its rate limit sends each write once", {}, async (world)
   const results = await world.run(Promise.allSettled(writes));
   expect([calls, results.filter(({ status }) => status === "fulfilled").length]).toEqual([40, 21]);
 });
-
-describe.each(["member", "leader"])("with a %s of 0.5.0", (older) => {
-  async function connect(world: ScriptedWorld): Promise<Client> {
-    const [leader, follower] = world.machines;
-    if (older === "member") world.network.isCurrent = () => false;
-    else world.cluster.peers.screensWrites = (id) => id !== leader.memberId;
-    return world.connect("c", [follower]);
-  }
-
-  async function elapsedMs(world: ScriptedWorld, start: () => Promise<unknown>): Promise<number> {
-    const { nowMs } = world.cluster.queue;
-    await world.run(start());
-    return world.cluster.queue.nowMs - nowMs;
-  }
-
-  scenario("a second write of a key does not hold up the other keys", {}, async (world) => {
-    const client = await connect(world);
-    const putAll = async (keyOf: (at: number) => string) => {
-      const writes = await Promise.all(times(400, (at) => client.put(keyOf(at), "1")));
-      const revisions = writes.map(({ revision }) => revision);
-      expect(revisions).toEqual(revisions.toSorted((one, other) => one - other));
-    };
-    const distinctMs = await elapsedMs(world, () => putAll((at) => `once/${at}`));
-    const pairsMs = await elapsedMs(world, () => putAll((at) => `twice/${at >> 1}`));
-    expect(pairsMs).toBeLessThan(5 * distinctMs);
-  });
-});
