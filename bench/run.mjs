@@ -148,12 +148,11 @@ async function runSection(section, deadline) {
   if (skipReason) return `## ${title}\n\nSkipped. ${skipReason}`;
   const { stealPercent, reclaimedPages } = readInterference();
   results[section] = { ...origin, stealPercent, reclaimedPages, servers, rows };
-  // The manual does not show the commit of `--beside`, so its failure spoils no table.
-  const isComplete = status === 0 && failedRoles.every((role) => role === "commit" && servers.peer);
+  const isComplete = status === 0 && failedRoles.length === 0;
   if (publishes && isComplete)
     writeResults(publishedFile, { ...readResults(publishedFile), [section]: results[section] });
   const text = `## ${title}\n\nSteal time: ${stealPercent}%. Pages reclaimed from the cache: ${reclaimedPages}.\n\n${formatFigures(listFigures(rows), servers)}`;
-  if (status === 0 && failedRoles.length === 0) return text;
+  if (isComplete) return text;
   process.exitCode = 1;
   return `${text}\n\n**This section failed, so its figures are incomplete.** The log has the cause.`;
 }
