@@ -8,6 +8,7 @@
 //     names        the headings of these figures, if they are not the English ones
 //     section      instead of `rows`, shows every row of this section
 //     peer         the heading of the other server's columns (default "etcd")
+//     commit       the heading of the commit of `--beside`, if the table shows it too
 //     hasRatios    false shows the spread of each server's values instead of that of their ratio
 
 const speed = ["rate", "cpuMicros"];
@@ -36,10 +37,17 @@ const page = {
       ["etcd's `benchmark`: puts, 1,000 clients", "etcd-tool", "Put, 1,000 clients"],
       ["etcd's `benchmark`: keep-alives", "etcd-tool", "Lease keep-alive, 100 clients"],
       ["etcd's `benchmark`: events, 1,000 watchers", "etcd-tool", "Watch events, 1,000 watchers"],
-      ["`h2load`: puts, 1 client", "single-key", "Single key: Put, 1 × 1"],
-      ["`h2load`: puts, 100 clients", "single-key", "Single key: Put, 100 × 1"],
     ],
   },
+  "small-calls": {
+    heading: "Connections × calls in flight",
+    figures: ["cpuMicros"],
+    commit: "`4706f48`",
+    rows: ["Put, 10 × 100", "Get, 10 × 100", "Put, 100 × 1", "Put, 1 × 1", "Get, 1 × 1"].map(
+      (row) => [row, "small-calls"],
+    ),
+  },
+  "client-calls": { heading: "Call", section: "client-calls", peer: "ioredis", figures: speed },
   embedded: {
     heading: "Call",
     section: "embedded",
@@ -58,22 +66,13 @@ const page = {
     peer: "Redis",
     figures: ["rate"],
   },
-  tail: {
-    heading: "Writes",
-    section: "tail",
-    figures: ["p50Ms", "p99Ms", "p999Ms", "cpuMicros"],
-    hasRatios: false,
-  },
-  "new-cluster": {
-    heading: "Just after a start",
+  paced: { heading: "Writes", section: "paced", figures: ["p50Ms", "p99Ms", "cpuMicros"] },
+  quiet: {
+    heading: "CPU time of three members, ms per second",
     rows: [
-      ["Three members, 100 per second, first 15 s: p99, ms", "new-cluster", "First 15 s", "p99Ms"],
-      ["Three members, idle after a burst, CPU ms per second", "quiet", "Idle, CPU ms per second"],
-      ["20 puts per second, CPU ms per second", "quiet"],
-      ["Idle after a minute, CPU ms per second", "quiet"],
-      ...["first 15 s", "after 30 s"]
-        .map((when) => `One member, 300 per second, ${when}`)
-        .map((row) => [`${row}: p99, ms`, "paced", row, "p99Ms"]),
+      ["Idle, just after a burst", "quiet", "Idle, CPU ms per second"],
+      ["20 puts per second", "quiet", "20 puts per second, CPU ms per second"],
+      ["Idle, after a minute", "quiet", "Idle after a minute, CPU ms per second"],
     ],
   },
   memory: {
@@ -83,20 +82,15 @@ const page = {
       ["Own, while writing a million small keys", "many-keys", "Write the keys", "memoryMiB"],
       [
         "Resident, at 100 writes per second on three members",
-        "tail",
-        "Three members, 100 per second",
+        "paced",
+        "Three members, 100 per second, after 30 s",
         "residentMiB",
       ],
       [
-        "Resident, 11 s after a burst on one key",
-        "single-key",
-        "Resident memory with one key, 11 s later, MiB",
+        "Resident, 11 s after small calls on one key",
+        "small-calls",
+        "Resident memory 11 s later, MiB",
       ],
-      ...["1 to 12", "13 to 24", "37 to 48", "85 to 96"].map((cycles) => [
-        `Own, after each of the bursts ${cycles}`,
-        "bursts",
-        `Cycles ${cycles}, own memory, MiB`,
-      ]),
     ],
   },
   "many-keys": {
@@ -128,23 +122,8 @@ const page = {
     hasRatios: false,
   },
   floods: { heading: "Flood", section: "floods", figures: ["rate", "p99Ms"], hasRatios: false },
-  "large-cluster": {
-    heading: "Load and result",
-    hasRatios: false,
-    rows: [
-      ...["Objects of 3 kB", "Nodes", "Duration, s"].map((row) => [
-        row,
-        "large-cluster",
-        row,
-        "amount",
-      ]),
-      ["p99 of all writes, ms", "large-cluster"],
-      ["CPU time per write, µs", "large-cluster"],
-      ["Peak own memory, MiB", "large-cluster"],
-      ["Restart after kill -9, s", "large-cluster"],
-    ],
-  },
   "front-door": { heading: "Load", section: "front-door", peer: "Caddy", figures: speed },
+  audit: { heading: "Load", section: "audit", peer: "Unaudited", figures: ["cpuMicros"] },
   listing: {
     heading: "Ten folders above a million keys",
     rows: [

@@ -7,9 +7,9 @@ import { summarize, summarizeRatio } from "../../bench/support/spread.mjs";
 /** Returns a page's text with current tables. Throws if a published section lacks a row of a layout. */
 export function fillTables(text, layouts, results) {
   return text.replace(/^(<!-- results: (\S+) -->\n)(?:\|.*\n)*/gm, (_, marker, name) => {
-    const format = { runs: formatRuns, inspection: formatInspection }[name];
-    if (!format && !layouts[name]) throw new Error(`benchmark-layouts.mjs has no table "${name}"`);
-    return `${marker}${format ? format(results) : formatComparison(layouts[name], results)}\n`;
+    if (name === "runs") return `${marker}${formatRuns(results)}\n`;
+    if (!layouts[name]) throw new Error(`benchmark-layouts.mjs has no table "${name}"`);
+    return `${marker}${formatComparison(layouts[name], results)}\n`;
   });
 }
 
@@ -21,11 +21,15 @@ function formatComparison(layout, results) {
   const headings = (figures ?? ["value"]).flatMap((figure) => [
     ...[peer, "Portal"].map((server) => `${server} ${names[figure]}`.trim()),
     ...(hasRatio(figure) ? ["Ratio"] : []),
+    ...(layout.commit ? [`${layout.commit} ${names[figure]}`.trim(), "Portal's ratio to it"] : []),
   ]);
   const formatRow = ([label, source, row = label, ownFigure = "value"]) => {
     const found = results[source].rows[row];
     if (!found) throw new Error(`the results of ${source} have no row "${row}"`);
-    const cells = (figure) => formatCells(figure, found[figure] ?? {}, hasRatio(figure));
+    const cells = (figure) => [
+      ...formatCells(figure, found[figure] ?? {}, hasRatio(figure)),
+      ...(layout.commit ? formatCommitCells(found[figure], source) : []),
+    ];
     return [label, ...(figures ?? [ownFigure]).flatMap(cells)];
   };
   return table([heading, ...headings], rows.filter(([, source]) => results[source]).map(formatRow));
@@ -38,28 +42,24 @@ function formatCells(figure, { peer, portal }, hasRatio) {
   return [format(peer), format(portal), ...(hasRatio ? [formatRatios(ratio)] : [])];
 }
 
-function formatInspection({ overhead, audit }) {
-  const cell = (section, row) => {
-    const { portal, peer, commit, ratio } = section.rows[row]?.cpuMicros ?? {};
-    return formatRatios(ratio ?? summarizeRatio(portal, peer ?? commit));
-  };
-  return table(
-    [
-      "Ratio of CPU time",
-      "[Counting the load](reference/load.md)",
-      "[The audit log](reference/audit-log.md)",
-    ],
-    Object.keys(overhead.rows).map((row) => [row, cell(overhead, row), cell(audit, row)]),
-  );
+function formatCommitCells({ portal, commit }, section) {
+  if (!commit) throw new Error(`the results of ${section} lack a commit; measure it with --beside`);
+  return [formatValue(summarize(commit).median), formatRatios(summarizeRatio(portal, commit))];
 }
 
-/** Lists the sections by machine. Those without samples are listed apart from the others. */
+/** Lists the sections by machine and commit. Each run times a sync anew, so a line shows the range. */
 function formatRuns(results) {
+  const syncTime = /\d+(?= µs)/;
   const runs = new Map();
-  for (const [name, { machine, commit, isSummary }] of Object.entries(results)) {
-    const origin = `${machine.join("; ")} | ${isSummary ? "Not recorded" : `Of \`${commit}\``}`;
-    runs.set(origin, [...(runs.get(origin) ?? []), name]);
+  for (const [name, { machine, commit }] of Object.entries(results)) {
+    const text = machine.join("; ");
+    const origin = `${text.replace(syncTime, "0")} | \`${commit}\``;
+    runs.set(origin, [...(runs.get(origin) ?? []), { name, micros: Number(syncTime.exec(text)) }]);
   }
-  const lines = Array.from(runs, ([origin, names]) => `| ${names.join(", ")} | ${origin} |`);
-  return ["| Sections | Machine | Samples |", "|---|---|---|", ...lines].join("\n");
+  const lines = Array.from(runs, ([origin, sections]) => {
+    const times = sections.map(({ micros }) => micros);
+    const range = [...new Set([Math.min(...times), Math.max(...times)])].join(" to ");
+    return `| ${sections.map(({ name }) => name).join(", ")} | ${origin.replace(syncTime, range)} |`;
+  });
+  return ["| Sections | Machine | Commit |", "|---|---|---|", ...lines].join("\n");
 }

@@ -31,3 +31,9 @@ test("replaces only the marked table, and shows each row's spread", () => {
 test("fails if a section no longer has a row", () => {
   expect(() => fill({ rows: [["Renamed", "tasks"]] })).toThrow('no row "Renamed"');
 });
+
+test("shows the commit that was measured beside the peer, and fails without one", () => {
+  const fillRow = (row) => fill({ commit: "Old", rows: [[row, "tasks"]] });
+  expect(fillRow("Steady")).toContain("| Steady | 20 | 11 | 0.50 (0.50–0.55) | 1 | 5.00 |");
+  expect(() => fillRow("Once")).toThrow("measure it with --beside");
+});
