@@ -47,7 +47,7 @@ function formatCommitCells({ portal, commit }, section) {
   return [formatValue(summarize(commit).median), formatRatios(summarizeRatio(portal, commit))];
 }
 
-/** Lists the sections by machine and commit. Each run times a sync anew, so a line shows the range. */
+/** Lists the sections by machine and commit. The time of a sync varies, so each line shows its range. */
 function formatRuns(results) {
   const syncTime = /\d+(?= µs)/;
   const runs = new Map();

@@ -87,7 +87,7 @@ export class WriteSequence {
     return true;
   }
 
-  /** Returns the flight of the unnumbered writes that are sent in this turn of the event loop. */
+  /** Returns the flight of the unnumbered writes that are sent before the next tick. */
   openFlight(): Flight {
     this.#flight ??= new Flight(() => {
       this.#flight = undefined;

@@ -3,7 +3,7 @@
 // would hold up the writes of all other keys for a round trip.
 //
 // The member executes the writes of a connection in the order of their arrival. A write may therefore
-// ride behind another if both leave in the same flight, which is one turn of the event loop. A later
+// ride behind another if both leave in the same flight, which ends at `process.nextTick`. A later
 // flight could reach another member or another leader first, so it has to wait.
 //
 // Invariant: a write that has a rider is not sent again until its whole flight has been answered. By then,
@@ -11,7 +11,7 @@
 
 import type { Turn } from "../turn.ts";
 
-/** The unnumbered writes that one sequence has sent in one turn of the event loop. */
+/** The unnumbered writes that one sequence has sent before the next tick. */
 export class Flight {
   isOpen = true;
   readonly unanswered = new Set<Turn>();
