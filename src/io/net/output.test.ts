@@ -63,22 +63,3 @@ test("a write in flight keeps its bytes while this and other outputs grow", asyn
   drain();
   expect(Buffer.concat(received).equals(Buffer.concat(sent))).toBe(true);
 });
-
-/** Writes each size in a callback of its own, all in one turn. Resolves to the socket's writes. */
-async function writesFor(sizes: readonly number[], isBusy: boolean): Promise<number[]> {
-  const writes: number[] = [];
-  const output = outputOf(
-    new OutputHost(new ManualClock()),
-    (bytes) => writes.push(bytes.length) > 0,
-  );
-  output.isBusy = () => isBusy;
-  for (const size of sizes) setImmediate(() => append(output, Buffer.alloc(size)));
-  for (let turn = 0; turn < 3; turn++) await nextTurn();
-  return writes;
-}
-
-test("only a busy connection combines the writes of one turn, up to a limit", async () => {
-  expect(await writesFor([100, 200, 300], false)).toEqual([100, 200, 300]);
-  expect(await writesFor([100, 200, 300], true)).toEqual([600]);
-  expect(await writesFor([2_000, 2_000, 2_000, 5], true)).toEqual([6_000, 5]);
-});

@@ -2,10 +2,6 @@
 // one buffer. It is passed to the socket in a single write on `process.nextTick`, or earlier if it
 // fills up.
 //
-// A client in a web server makes each call in a different callback. A write for each would cost both
-// ends a system call, and the member a sync. While `isBusy`, a short write therefore waits for the end of
-// the event loop's turn. The wait also ends at `batchBytes`, so that the peer can work during a long turn.
-//
 // Only one write is in flight at a time. If the buffer fills up meanwhile, `congested` signals
 // writers of stream data to wait, so that only small control frames can add to it.
 
@@ -14,7 +10,6 @@ import type { Connection } from "./network.ts";
 
 const outputBufferBytes = 64 << 10;
 const smallBufferBytes = 4 << 10;
-const batchBytes = 4 << 10;
 /** Limits the spare buffers of each of the two sizes. */
 const maxSpareBytes = 4 << 20;
 const emptyBuffer = Buffer.alloc(0);
@@ -63,14 +58,11 @@ export class Output {
   length = 0;
   /** The time at which the write in flight started. */
   stalledSinceMs = 0;
-  /** Returns true if the callbacks that follow in this turn are likely to write too. */
-  isBusy: (() => boolean) | undefined = undefined;
   readonly #connection: Connection;
   readonly #host: OutputHost;
   #inFlight: Buffer | undefined = undefined;
   #inFlightBytes = 0;
   #scheduled = false;
-  #isWaitingForTurn = false;
   #ending = false;
   #closed = false;
 
@@ -138,16 +130,6 @@ export class Output {
     } else if (this.#ending) this.#finish();
   }
 
-  flushAfterTurn(): void {
-    this.#scheduled = false;
-    if (this.#isWaitingForTurn) return;
-    this.#isWaitingForTurn = true;
-    setImmediate(() => {
-      this.#isWaitingForTurn = false;
-      this.flushScheduled();
-    });
-  }
-
   flushScheduled(): void {
     this.#scheduled = false;
     this.flush();
@@ -189,6 +171,5 @@ export class Output {
 }
 
 function flushOutput(output: Output): void {
-  if (output.length < batchBytes && output.isBusy?.()) output.flushAfterTurn();
-  else output.flushScheduled();
+  output.flushScheduled();
 }

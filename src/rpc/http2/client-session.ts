@@ -25,8 +25,6 @@ import {
 
 /** Maximum number of concurrent streams until the server's SETTINGS arrive. */
 const maxStreamsBeforeSettings = 100;
-/** From this many open streams, the requests of one turn of the event loop share a write. */
-const minBusyStreams = 8;
 
 interface PendingRequest {
   readonly headers: HeaderList | PreparedHeaders;
@@ -57,7 +55,6 @@ export class ClientSession extends Session implements ClientHttp2Session {
   ) {
     super(connection, handler, options, host, false);
     this.#handler = handler;
-    this.output.isBusy = () => this.streams.size >= minBusyStreams;
     const at = this.output.reserve(PREFACE.length);
     PREFACE.copy(this.output.bytes, at);
     this.output.length = at + PREFACE.length;
