@@ -19,6 +19,8 @@ export interface NamedText {
   readonly text: string;
   /** The environment variable to warn of if the words match no setting. */
   readonly variable?: string;
+  /** True if the text is the argument after a flag, so that it may not be the flag's value. */
+  readonly isNextArgument?: boolean;
 }
 
 /** A value and its place in the tree. */
@@ -36,6 +38,7 @@ export interface PlacedText extends NamedText, Setting {
 }
 
 const textsKey = Symbol("texts");
+const separators = /[-_. ]/g;
 
 /** Maximum nesting depth. Deeper values are dropped. */
 export const maxDepth = 32;
@@ -182,5 +185,9 @@ function childOf(node: unknown, name: string): unknown {
 }
 
 export function normalizeName(name: string): string {
-  return name.toLowerCase().replaceAll(/[-_. ]/g, "");
+  return name.toLowerCase().replaceAll(separators, "");
+}
+
+export function splitName(name: string): string[] {
+  return name.split(separators).filter(Boolean);
 }

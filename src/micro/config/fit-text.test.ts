@@ -74,11 +74,47 @@ test.each(["", "many", "9007199254740993"])("refuses %j as a number", async (tex
   await expect(open([env({ A_MY_X: text })], z.object({ myX: z.number() }))).rejects.toThrow("myX");
 });
 
-test("an empty variable takes a name from the schema only if that setting can be empty", async () => {
-  const schema = z.object({ maxSize: z.number().default(5), logFile: z.string().default("a") });
-  const { tree } = await open([env({ A_MAX_SIZE: "", A_LOG_FILE: "" })], schema);
-  expect(tree).toEqual({ maxSize: 5, logFile: "" });
+test.each<[string, z.ZodType, unknown]>([
+  ["a number", z.number().default(5), 5],
+  ["a string", z.string().default("dev"), "dev"],
+  ["a URL", z.url().default("https://a.example"), "https://a.example"],
+  ["an optional string", z.string().min(1).optional(), undefined],
+  ["a list", z.array(z.string()).default(["a"]), ["a"]],
+])("an empty variable does not take the name of %s from the schema", async (_, myX, value) => {
+  const { tree, warnings } = await open([env({ A_MY_X: "" })], z.object({ myX }));
+  expect(tree).toEqual({ myX: value });
+  expect(warnings).toEqual([]);
 });
+
+test("an empty variable still clears a value of an earlier source", async () => {
+  const { tree } = await open([{ myX: "a" }, env({ A_MY_X: "" })], z.object({ myX: z.string() }));
+  expect(tree).toEqual({ myX: "" });
+});
+
+test.each([
+  [["--dry-run", "file.txt"], true],
+  [["--dry-run", "no"], false],
+])("reads the boolean flag in %j as %s", async (args, dryRun) => {
+  const { tree } = await open([fromFlags(args)], z.object({ dryRun: z.boolean() }));
+  expect(tree).toEqual({ dryRun });
+});
+
+test("refuses a boolean flag whose own value is not a boolean", async () => {
+  const opened = open([fromFlags(["--dry-run=file.txt"])], z.object({ dryRun: z.boolean() }));
+  await expect(opened).rejects.toThrow("dryRun");
+});
+
+test.each(["DB_MAX_SIZE", "db.max-size", "db/MAX_SIZE"])(
+  "the key %s sets a nested setting of the schema",
+  async (key) => {
+    const layer = layerOf([{ words: key.split("/"), text: "7" }]);
+    const keys = { name: "keys", open: async () => layer };
+    const maxSize = z.number().default(1);
+    const schema = z.object({ db: z.object({ maxSize }).prefault({}) });
+    expect((await open([keys], schema)).tree).toEqual({ db: { maxSize: 7 } });
+    expect((await open([keys])).config.get("db.maxSize", maxSize)).toBe(7);
+  },
+);
 
 test("keeps a path that the schema declares or lets through", async () => {
   const sources = [env({ A_DB_URL: "x" })];

@@ -1,7 +1,14 @@
 // Gives a variable, flag or key the name and type that a schema declares. The lower layers have
 // already given it a name and a type, and each of them stays if the schema can use it.
 
-import { maxDepth, normalizeName, type PlacedText, readText, type Setting } from "./config-tree.ts";
+import {
+  maxDepth,
+  normalizeName,
+  type PlacedText,
+  readText,
+  type Setting,
+  splitName,
+} from "./config-tree.ts";
 import { hasShape, type Shape, shapesAt, shapesOf } from "./schema-shape.ts";
 
 /** Returns the settings that a text makes under a schema, or the text itself if nothing changes. */
@@ -9,25 +16,28 @@ export function fitText(placed: PlacedText, root: readonly Shape[]): readonly Se
   const { path, text } = placed;
   const shapes = shapesAt(root, path);
   const isCoerced = shapes.some((shape) => shape.isCoerced);
-  const value = isCoerced ? placed.value : convert(text, placed.value, shapes);
+  const value = isCoerced ? placed.value : read(placed, placed.value, shapes);
   const inPlace = value === placed.value ? placed : { path, value };
+  // Compose passes an unset variable as an empty one, which must not replace the schema's default.
+  if (text === "") return [inPlace];
   const isKept = shapes.length > 0;
   const declared = isKept && placed.isKnown ? undefined : declaredPath(placed, root);
   if (declared === undefined || declared.every((name, at) => name === path[at])) return [inPlace];
   const renamed = {
     path: declared,
-    value: convert(text, readText(text, undefined), shapesAt(root, declared)),
+    value: read(placed, readText(text, undefined), shapesAt(root, declared)),
   };
-  // Compose passes an unset variable as an empty one, which must not invalidate the schema's default.
-  if (text === "" && !hasShape(shapesAt(root, declared), renamed.value)) return [inPlace];
   // If the schema keeps undeclared names, the program may read either path.
   return isKept ? [inPlace, renamed] : [renamed];
 }
 
 /** Returns the path of the schema's setting that a text names, if there is one. */
 export function declaredPath(placed: PlacedText, root: readonly Shape[]): string[] | undefined {
-  if (placed.words.length > maxDepth) return undefined;
-  return findNames(root, placed.path) ?? findNames(root, placed.words);
+  // One segment of a key may name several levels, as in DB_HOST or db.host.
+  const parts = placed.words.flatMap(splitName);
+  if (Math.max(placed.words.length, parts.length) > maxDepth) return undefined;
+  const whole = findNames(root, placed.path) ?? findNames(root, placed.words);
+  return whole ?? (parts.length > placed.words.length ? findNames(root, parts) : undefined);
 }
 
 /** Prefers exact and short names, so that a path that is already declared maps to itself. */
@@ -48,6 +58,13 @@ function findNames(shapes: readonly Shape[], words: readonly string[]): string[]
     if (rest !== undefined) return [name, ...rest];
   }
   return undefined;
+}
+
+/** Like `convert`, but a boolean flag is true if the argument after it is not a boolean. */
+function read(placed: PlacedText, value: unknown, shapes: readonly Shape[]): unknown {
+  const converted = convert(placed.text, value, shapes);
+  const isBare = placed.isNextArgument && !hasShape(shapes, converted) && hasShape(shapes, true);
+  return isBare ? true : converted;
 }
 
 /** Returns `value` if it has one of the types, and otherwise a reading of `text` that has. */

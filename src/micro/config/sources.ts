@@ -161,7 +161,7 @@ export function fromFlags(args: readonly string[] = process.argv.slice(2)): Conf
     const hasNext = inline === undefined && next !== undefined && !next.startsWith("--");
     if (hasNext) i++;
     const text = inline ?? (hasNext ? next : "true");
-    texts.push({ words: name.split(/[.-]/).filter(Boolean), text });
+    texts.push({ words: name.split(/[.-]/).filter(Boolean), text, isNextArgument: hasNext });
   }
   return { name: "the flags", open: async () => layerOf(texts) };
 }
