@@ -9,7 +9,7 @@ import {
   isSeq,
   LineCounter,
   type Node,
-  parseDocument,
+  parseAllDocuments,
   visit,
   type YAMLMap,
 } from "yaml";
@@ -20,6 +20,8 @@ export interface Setting {
   readonly key: string;
   readonly value: string;
   readonly line: number;
+  /** True if the value is the written text of a null, such as "null" or "~". */
+  readonly isNull?: boolean;
 }
 
 type Members = Map<string, { readonly name: Node; readonly value: unknown }>;
@@ -51,17 +53,20 @@ class SettingsTree {
   constructor(text: string) {
     // The library's own checks of names and its lookup of aliases take quadratic time.
     const options = { schema: "core", uniqueKeys: false, prettyErrors: false };
-    const document = parseDocument(text, { ...options, lineCounter: this.#lines });
-    const [error] = document.errors;
+    const documents = parseAllDocuments(text, { ...options, lineCounter: this.#lines });
+    const [error] = "empty" in documents ? documents.errors : documents.flatMap((it) => it.errors);
     if (error) {
-      const problem =
-        error.code === "MULTIPLE_DOCS"
-          ? "starts a second document, which needs a file of its own"
-          : `is not valid YAML (${error.message.replace(/(?<=\w): .*/s, "")})`;
+      const problem = `is not valid YAML (${error.message.replace(/(?<=\w): .*/s, "")})`;
       throw new FormatError(`line ${this.#lines.linePos(error.pos[0]).line} ${problem}`);
     }
+    const [first, second] = documents.filter(
+      ({ contents }) => !isScalar(contents) || contents.source !== "",
+    );
+    if (second)
+      throw this.#error(second, "starts a second document, which needs a file of its own");
+    this.#root = first?.contents ?? null;
     const anchors = new Map<string, Node>();
-    visit(document, {
+    visit(this.#root, {
       Node: (_, node) => {
         if (node.tag && !plainTag.test(node.tag))
           throw this.#error(node, "has an unsupported tag; quote a value that starts with !");
@@ -73,7 +78,6 @@ class SettingsTree {
         this.#aliasTargets.set(node, target);
       },
     });
-    this.#root = document.contents;
   }
 
   flatten(): Setting[] {
@@ -92,7 +96,8 @@ class SettingsTree {
         yield* this.#settingsOf(node, `${key}/`, depth + 1);
       } else {
         const value = isMap(node) || isSeq(node) ? this.#jsonOf(node, depth) : this.#textOf(node);
-        yield { key, value, line: this.#lineOf(member.name) };
+        const isNull = isScalar(node) && node.value === null && value !== "";
+        yield { key, value, line: this.#lineOf(member.name), isNull };
       }
     }
   }
@@ -156,11 +161,11 @@ class SettingsTree {
     return text;
   }
 
-  #lineOf(node: Node): number {
+  #lineOf(node: Pick<Node, "range">): number {
     return this.#lines.linePos(node.range?.[0] ?? 0).line;
   }
 
-  #error(node: Node, problem: string): FormatError {
+  #error(node: Pick<Node, "range">, problem: string): FormatError {
     return new FormatError(`line ${this.#lineOf(node)} ${problem}`);
   }
 }

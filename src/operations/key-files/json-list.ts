@@ -175,10 +175,11 @@ class Scanner {
   }
 
   #unexpected(expected: string): FormatError {
-    return new FormatError(
-      this.at >= this.#text.length
-        ? `it is cut off at line ${this.line}`
-        : `line ${this.line} is not valid: expected ${expected}`,
-    );
+    if (this.at >= this.#text.length) return new FormatError(`it is cut off at line ${this.line}`);
+    const isComment = ["//", "/*"].some((start) => this.#text.startsWith(start, this.at));
+    const cause = isComment
+      ? "JSON does not allow comments, so remove them"
+      : `expected ${expected}`;
+    return new FormatError(`line ${this.line} is not valid: ${cause}`);
   }
 }

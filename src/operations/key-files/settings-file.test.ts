@@ -25,11 +25,19 @@ test.each([
     "a: &a {x: 1, y: 2}\nx: 3\n<<: [*a, {y: 4}]",
     { "a/x": "1", "a/y": "2", x: "3", y: "2" },
   ],
+  ["a.yaml", "---\na: 1\n---\n# end\n", { a: "1" }],
   ["a.env", 'A={"kvs":[]}\nB=1\nB=2', { A: '{"kvs":[]}', B: "2" }],
   ["a.env", Buffer.from("# café\nA=1", "latin1"), { A: "1" }],
   ["a.yaml", Buffer.from("\uFEFFa: é\r\n", "utf16le"), { a: "\xc3\xa9" }],
 ])("reads file %#, %s", (name, text, keys) => {
   expect(keysOf(name, text)).toEqual(keys);
+});
+
+test("warns of the nulls that become text", () => {
+  const text = 'a: null\nb: "null"\nc:\nd: [null]\ne: ~\n';
+  expect(parseImportFile(Buffer.from(text), "a.yaml").warnings).toEqual([
+    expect.stringContaining("a.yaml: lines 1, 5: null is stored as its written text"),
+  ]);
 });
 
 test("an export is never read as settings, unless a format is given", () => {
@@ -49,7 +57,8 @@ test("an export is never read as settings, unless a format is given", () => {
 const doubling = Array.from({ length: 20 }, (_, at) => `a${at}: &${at + 1} {b: *${at}, c: *${at}}`);
 test.each([
   ["standard input", '{"error": "denied"}', "--format json, yaml or env"],
-  ["a.json", '{\n// note\n"a": 1}', "line 2 is not valid"],
+  ["a.json", '{\n// note\n"a": 1}', "line 2 is not valid: JSON does not allow comments"],
+  ["a.json", '{"a": /* note */ 1}', "JSON does not allow comments"],
   ["a.json", "[1]", "it is a list"],
   ["a.json", '{"": 1}', "empty name"],
   ["a.json", '{"a": "\\ud800"}', "unpaired surrogate"],
@@ -62,6 +71,9 @@ test.each([
   ["a.yaml", "a: {{ b }}", "not text"],
   ["a.yaml", "a: &a {<<: *a}", "contains itself"],
   ["a.yaml", `a: &0 ${"x".repeat(50_000)}\n${doubling.join("\n")}`, "more than 32 MiB"],
+  ["a.yaml", "a: 1\n---\n---\na: 2", "line 3 starts a second document"],
+  ["a.yaml", "", "no settings"],
+  ["a.json", "", "it is empty"],
   ["a.env", "# nothing", "no settings"],
   ["a.env", Buffer.from("A=café", "latin1"), "line 1 is not UTF-8"],
   ["a.env", "#".repeat(2 ** 20 + 1), "at most 1 MiB"],

@@ -4,6 +4,7 @@
 import { EncodingError, parseTextFile } from "../../base/text/decode-text-file.ts";
 import { noteEnvDifferences } from "../../scheduler/commands/import/env-differences.ts";
 import {
+  nameLines,
   noteSkippedLines,
   parseEnvFile,
   plainDialect,
@@ -36,7 +37,9 @@ export function parseImportFile(bytes: Uint8Array, name: string, format?: Settin
     const named = formatOfName(name);
     // Unlike JSON, the other formats have comments, which may be in any encoding.
     const mayBeInComment = named !== "json" && (error as Error).cause instanceof EncodingError;
-    if (!named || !(error instanceof NotAnExportError || mayBeInComment)) throw error;
+    const isEmptySettings = named !== "json" && bytes.length === 0;
+    if (!named || !(error instanceof NotAnExportError || mayBeInComment || isEmptySettings))
+      throw error;
     return parseSettingsFile(bytes, name, named);
   }
 }
@@ -72,7 +75,10 @@ function parseSettingsFile(bytes: Uint8Array, name: string, format: SettingsForm
 function parseText(text: string, format: SettingsFormat): { settings: Setting[]; notes: string[] } {
   // The YAML parser would accept a mistake in JSON, such as a comment, as part of a name or value.
   if (format === "json") checkSyntax(text);
-  if (format !== "env") return { settings: flattenSettings(text), notes: [] };
+  if (format !== "env") {
+    const settings = flattenSettings(text);
+    return { settings, notes: noteNulls(settings) };
+  }
   const skipped = noteSkippedLines(text);
   const variables = Object.entries(parseEnvFile(text, plainDialect));
   return {
@@ -80,4 +86,12 @@ function parseText(text: string, format: SettingsFormat): { settings: Setting[];
     settings: variables.map(([key, value]) => ({ key, value, line: 0 })),
     notes: [...(skipped ? [`ignored: ${skipped}`] : []), ...noteEnvDifferences(text)],
   };
+}
+
+function noteNulls(settings: readonly Setting[]): string[] {
+  const lines = new Set(settings.filter(({ isNull }) => isNull).map(({ line }) => line));
+  if (lines.size === 0) return [];
+  return [
+    `${nameLines([...lines])}: null is stored as its written text, because a value cannot be null. To leave a setting unset, remove it from the file and delete its key.`,
+  ];
 }
