@@ -53,7 +53,10 @@ function settingStopped(stopped: boolean) {
   };
 }
 
-/** Ends with the command for the argument, read as a name from `portal status`. */
+/**
+ * Ends with the command for the argument, read as a name from `portal status`. A bare word may also be
+ * a process of portal.yaml, so the hint does not claim that it is an app.
+ */
 function hintFor(action: string, [word = ""]: readonly string[]): string {
   const rule = `\`portal ${action} --app APP\` acts on an app, and \`portal worker ${action} APP.NAME\` on one process`;
   const [name = "", slot] = word.split("/");
@@ -61,7 +64,7 @@ function hintFor(action: string, [word = ""]: readonly string[]): string {
   if (slot && action === "restart")
     return `${rule}; for the instance ${word}, run \`portal worker restart ${word}\``;
   if (word === appOf(name))
-    return `${rule}; for the app ${name}, run \`portal ${action} --app ${name}\``;
+    return `${rule}; if \`portal status\` lists ${name} as an app, run \`portal ${action} --app ${name}\``;
   return `${rule}; for the process ${name}, run \`portal worker ${action} ${name}\``;
 }
 

@@ -23,7 +23,11 @@ const usageMessage = "put command needs 1 argument and input from stdin or 2 arg
 export function addPutFlags(command: Command): Command {
   return command
     .option("--lease <id>", "hexadecimal ID of the lease to attach the key to", "0")
-    .option("--ttl <duration>", "delete the key after this time, such as 60s or 2h", parseTtlMs)
+    .option(
+      "--ttl <duration>",
+      "delete the key after this time, such as 60s or 2h; a bare number means seconds",
+      parseTtlMs,
+    )
     .option("--prev-kv", "print the previous key and value")
     .option("--ignore-value", "keep the current value, e.g. to change only the lease")
     .option("--ignore-lease", "keep the current lease");
@@ -92,7 +96,10 @@ export function putOptions(args: readonly Bytes[], flags: PutFlags): PutOptions 
 function parseTtlMs(text: string): number {
   const ttlMs = parseDurationMs(text);
   if (ttlMs) return ttlMs;
-  throw new UsageError(`--ttl: "${text}" is not a positive duration`, "e.g. 60s, 1h30m or 48h");
+  throw new UsageError(
+    `--ttl: "${text}" is not a positive duration`,
+    "the largest unit is h, as in 60s, 1h30m or 48h",
+  );
 }
 
 async function valueFromStdin(run: CommandRun): Promise<Uint8Array> {
