@@ -85,6 +85,8 @@ function sourceProjects() {
   const pattern = (kind: string) => `{src,sim,test,tools,bench,examples}/**/*${kind}.test.{ts,mjs}`;
   // An `exclude` here would override the one on the command line.
   const others = [
+    // The benchmarks extract other commits, with their tests, into this directory.
+    "bench/.cache/**",
     ...suites.map((name: string) => `test/${name}/**`),
     ...repository.files.filter((path: string) => isTestFile(path) && isUnsupported(path)),
   ].map((glob) => `!${glob}`);
