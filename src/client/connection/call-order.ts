@@ -176,6 +176,8 @@ export class CallOrder {
 
   /** Reports that an unnumbered write has succeeded with `leftMs` of its time limit to spare. */
   reportPace(turn: Turn, roundTripMs: number, leftMs: number): void {
+    // If the server keeps the order, the whole backlog leaves in the next flight.
+    if (this.#keepsOrder()) return;
     for (const other of overlapBurst(turn, roundTripMs, leftMs)) this.#wake(other);
   }
 

@@ -30,6 +30,10 @@ function connect(keepsOrder = true) {
         copies.end();
         order.finish(turn);
       },
+      succeedLate() {
+        order.reportPace(turn, 1_000, 1_000);
+        this.succeed();
+      },
     };
   };
 }
@@ -82,4 +86,13 @@ test("a backlog on two keys leaves in one flight", async () => {
   other.succeed();
   await ready;
   for (const write of backlog) write.send();
+});
+
+test("the replies to a slow flight do not search its backlog for writes to overlap", async () => {
+  const put = connect();
+  const riders = Array.from({ length: 20 }, () => put("k").send());
+  await nextTurn();
+  const backlog = Array.from({ length: 5 }, () => put("k").turn);
+  for (const rider of riders.slice(0, 5)) rider.succeedLate();
+  for (const turn of backlog) expect(turn.unclearedWrites).toBe(1);
 });
