@@ -7,6 +7,7 @@ import { isShort } from "../../../../test/support/length.ts";
 import { Status } from "../../../base/status.ts";
 import { countRows, inMemory, onDisk, write } from "../testing/numbered-rows.ts";
 import { tinyTuning } from "../testing/tiny-tuning.ts";
+import type { SortedRun, SSTable } from "./format/version.ts";
 
 test("reports the file and offset of corruption found by the thread, and writes nothing afterwards", async () => {
   const backend = await onDisk();
@@ -67,6 +68,25 @@ test("reads all rows past a damaged index block of any level", async () => {
     bytes.writeUInt32BE(length, at);
   }
 });
+
+test.each([false, true])(
+  "a scan between two damaged SSTables of a run reads neither (reverse: %s)",
+  async (reverse) => {
+    const { disk, databases, backend } = await inMemory(tinyTuning);
+    await write(backend, 0, 90, 10);
+    const { segments } = backend.versions.current.history[0] as SortedRun;
+    const [before, after] = segments as [SSTable, SSTable];
+    await backend.close();
+    for (const { file } of segments) disk.bytesOf(`/m/tables/1/${file}`).fill(0);
+    const opened = await databases.open("/m/db");
+    const visit = vi.fn();
+    const scanFrom = (start: Uint8Array) =>
+      opened.scan("history", { start, end: after.firstKey, reverse }, visit);
+    scanFrom(Buffer.of(...before.lastKey, 0));
+    expect(visit).not.toHaveBeenCalled();
+    expect(() => scanFrom(before.lastKey)).toThrow("is damaged");
+  },
+);
 
 test("an archive restores the same database, and a corrupt one is rejected without leaving files", async () => {
   const { disk, databases, backend } = await inMemory(tinyTuning);

@@ -11,7 +11,7 @@ import type { SortedRun, SSTable } from "../format/version.ts";
 import type { BlockCache } from "./block-cache.ts";
 import { MergingIterator } from "./merging-iterator.ts";
 import { hasLargeRows, type OpenFiles } from "./open-files.ts";
-import { compareKeys, RunCursor } from "./run-cursor.ts";
+import { compareKeys, RunCursor, sstableIndexOf } from "./run-cursor.ts";
 import { RunDirectory } from "./run-directory.ts";
 import type { SSTableFile } from "./sstable-file.ts";
 import type { SSTableFilter } from "./sstable-filter.ts";
@@ -133,8 +133,11 @@ export class TableReader {
   }
 }
 
+/**
+ * Reports whether any SSTable of a run overlaps a range. A seek into the space between two SSTables
+ * would read one of them, and fail on damage that does not concern the range.
+ */
 function overlaps(segments: readonly SSTable[], start?: Uint8Array, end?: Uint8Array): boolean {
-  if (start !== undefined && compareKeys((segments.at(-1) as SSTable).lastKey, start) < 0)
-    return false;
-  return end === undefined || compareKeys((segments[0] as SSTable).firstKey, end) < 0;
+  const first = segments[start === undefined ? 0 : sstableIndexOf(segments, start)];
+  return first !== undefined && (end === undefined || compareKeys(first.firstKey, end) < 0);
 }
