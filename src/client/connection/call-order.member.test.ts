@@ -130,6 +130,26 @@ describeStores("order/", (store) => {
     expect((await removal).succeeded).toBe(true);
   });
 
+  test.each(["before", "after"])(
+    "a write that is called %s another gives up still waits for the read before both",
+    async (when) => {
+      const release = withResolvers();
+      const client = store.connect(({ kv }) => ({
+        kv: { ...kv, range: (request) => release.promise.then(() => kv.range(request)) },
+      }));
+      await client.put("k", "first");
+      const read = client.get("k");
+      const second = client.put("k", "second", { timeoutMs: 20 });
+      const early = when === "before" ? client.put("k", "third") : undefined;
+      await expect(second).rejects.toMatchObject({ notExecuted: true });
+      const third = early ?? client.put("k", "third");
+      await sleep(50);
+      release.resolve();
+      expect((await read)?.text).toBe("first");
+      await third;
+    },
+  );
+
   test("an update keeps its place before an earlier call, but lets its own function use the key", async () => {
     const { client } = store;
     const slow = client.update("k", () => sleep(150, "slow"));

@@ -194,7 +194,7 @@ export class CallOrder {
       return;
     }
     this.#stalls.forget(turn);
-    const cleared = turn.unclearedWrites === 0 ? [turn] : [];
+    const cleared = mayClear(turn) ? [turn] : [];
     for (const one of cleared) {
       one.state = "cleared";
       for (const other of one.earlier) one.unfollow(other);
@@ -203,8 +203,7 @@ export class CallOrder {
       for (const lane of one.read) this.#lanes.leave(lane, one);
       for (const other of one.later) {
         other.unfollow(one);
-        const isLast = !one.isRead && other.unclearedWrites === 0;
-        if (isLast && other.state === "finished") cleared.push(other);
+        if (mayClear(other)) cleared.push(other);
         else this.#wake(other);
       }
     }
@@ -342,6 +341,15 @@ function mayPass(turn: Turn, other: Turn): boolean {
   if (access.kind === "read") return isOnSilentMember(other);
   const isInSequence = other.state === "sent" && other.isNumbered && other.sequence === sequence;
   return access.kind === "write" && isInSequence;
+}
+
+/**
+ * Reports whether a turn may leave its lanes. Later writes reach the earlier calls only through it, so a
+ * write that has given up stays until it could have been sent.
+ */
+function mayClear(turn: Turn): boolean {
+  if (turn.state !== "finished" || turn.unclearedWrites > 0) return false;
+  return turn.isRead || turn.earlier.findLast((other) => !mayPass(turn, other)) === undefined;
 }
 
 function including(turns: Set<Turn> | undefined, turn: Turn | undefined): Set<Turn> | undefined {

@@ -36,7 +36,7 @@ export class Turn {
   read = noLanes;
   /** The turns that this one has followed. `waitsFor` reports whether it still follows one. */
   readonly earlier: Turn[] = [];
-  /** A finished turn is cleared once the earlier writes are, since its call may give up before them. */
+  /** A finished turn is cleared once the earlier calls are, since its call may give up before them. */
   state: "waiting" | "sent" | "finished" | "cleared" = "waiting";
   readonly delays = { function: 0, schema: 0, member: 0 };
   readonly stalls = { function: 0, schema: 0, line: 0 };
