@@ -1,7 +1,8 @@
 // Judges a cluster by what its clients notice, deterministically from a seed. Programs with a model of
 // etcd's client write, read, watch and hold leases, while one member after another has a fault.
 //
-// While a quorum is healthy, a client must lose no lease and wait at most 3 s for a call or an event.
+// While a quorum is healthy, a client must lose no lease and wait at most 3 s for a call or an event,
+// plus the time that split votes cost.
 // Only the writes that were in flight on the failed member may fail, or wait for the request timeout. No
 // write may apply twice, and the state of a member must not flap.
 
@@ -24,6 +25,7 @@ import { MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";
 import { EtcdClient } from "./etcd-client.ts";
 import { heal, type MemberFault, memberFaults } from "./member-faults.ts";
+import { SplitVotes } from "./split-votes.ts";
 
 export interface ClientViewResult {
   readonly violation: Violation | undefined;
@@ -56,10 +58,11 @@ export async function runClientViewSeed(
 class ClientView implements ClientViewResult {
   violation: Violation | undefined;
   readonly eventLog: EventLog;
-  readonly counts = { calls: 0, failed: 0, events: 0, faults: 0, outOfService: 0 };
+  readonly counts = { calls: 0, failed: 0, events: 0, faults: 0, outOfService: 0, splitVotes: 0 };
   readonly #random: Random;
   readonly #cluster: ScriptedCluster;
   readonly #network: ClientNetwork;
+  readonly #splitVotes: SplitVotes;
   readonly #clients: EtcdClient[] = [];
   /** The time at which each written value was acknowledged. */
   readonly #acknowledgedMs = new Map<string, number>();
@@ -79,6 +82,7 @@ class ClientView implements ClientViewResult {
     const options = { flushDelayMs: 10_000 };
     this.#cluster = new ScriptedCluster(random.pick([3, 3, 5]), random.uint32(), options);
     this.#cluster.peers.falseAlarmChance = 0;
+    this.#splitVotes = new SplitVotes(this.#cluster);
     this.#network = new ClientNetwork(true, this.#cluster, random.fork());
     this.#network.onCall = ({ client, machine }, path) => {
       if (path.endsWith("/Put")) this.#calledAt.set(client, machine);
@@ -102,6 +106,7 @@ class ClientView implements ClientViewResult {
       for (let round = 0; round < rounds; round++)
         await this.#runFault(round === 0 ? seed : random.below(seedsPerCycle));
       this.#isOver = true;
+      this.counts.splitVotes = this.#splitVotes.count;
       await cluster.pass(maxWaitMs);
       for (const value of this.#acknowledgedMs.keys())
         if (!this.#watched.every((values) => values.has(value)))
@@ -199,7 +204,8 @@ class ClientView implements ClientViewResult {
       this.counts.events++;
       if (value === "") this.#report("leases", "a lease has expired");
       if (values.has(value)) this.#report("at most once", `${name} sees ${value} twice`);
-      if (waitMs > maxWaitMs) this.#report("waits", `${name} sees ${value} after ${waitMs} ms`);
+      if (this.#isTooLong(waitMs))
+        this.#report("waits", `${name} sees ${value} after ${waitMs} ms`);
       values.add(value);
     });
   }
@@ -220,10 +226,14 @@ class ClientView implements ClientViewResult {
       return undefined;
     });
     const waitMs = Math.round(this.#nowMs - startedMs);
-    if (waitMs > (isInDoubt() ? maxDoubtMs : maxWaitMs))
+    if (isInDoubt() ? waitMs > maxDoubtMs : this.#isTooLong(waitMs))
       this.#report("waits", `a ${kind} of ${name} takes ${waitMs} ms`);
     this.#calledAt.delete(name);
     return reply;
+  }
+
+  #isTooLong(waitMs: number): boolean {
+    return waitMs > maxWaitMs && waitMs > maxWaitMs + this.#splitVotes.delayMsWithin(waitMs);
   }
 
   #sleep(ms: number): Promise<void> {
