@@ -63,3 +63,11 @@ it("does not let a power cut bring back a replacement that a killed agent has mo
 
 it("accepts a deploy after a power cut has undone the removal of an expired asset", () =>
   expectSurvival(scenarioNamed("expired-assets"), ["loseAll", "after", /^remove .*\.js$/]));
+
+it("undoes a restore that has failed on a full disk after the data has moved to a volume", () => {
+  const keep = ["uploads", "db.sqlite3", "state.json"] as const;
+  const setup = [{ do: "deploy", keep }, { do: "backUp" }] as const;
+  const steps = [{ do: "restore" }, { do: "moveToVolume", of: "app", by: "copy" }] as const;
+  const fault: Trigger = ["noNames", "before", /^rename \S*kept\/shop\/uploads \S*rescued/];
+  return expectSurvival({ name: "moved-restore", setup, steps }, fault);
+});

@@ -13,7 +13,8 @@
 // The journal's name tells whose entries the directories hold. While it is "clearing", they hold only
 // old entries. While it is "filling", they hold only restored ones. All moves of one phase are synced
 // before the name changes, so `undoPlacement` can run the phases backwards from any point, and can
-// itself be interrupted. It only renames, and so needs no free space.
+// itself be interrupted. It only renames, and so needs no free space, unless the owner has moved the
+// data to another file system meanwhile.
 //
 // An unmounted volume looks like an empty directory, so its moves would succeed without any effect.
 // Each phase therefore ends with `requireMounted`, before the journal records it as complete.
@@ -31,6 +32,7 @@ import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
 import { appOf } from "../model/names.ts";
 import { findHome, homeEntry, newHomePath } from "./app-home.ts";
 import { keptFolder, listContents, reservedPrefix } from "./kept-layout.ts";
+import { cloneEntry } from "./move-entries.ts";
 import { journalSuffixes } from "./written-files.ts";
 
 export interface Staging {
@@ -224,10 +226,14 @@ export async function undoPlacement(disk: TreeDisk, dataFolder: string, worker: 
     await requireMounted(disk, exchanges);
     await renameJournal(disk, filling, clearing);
   }
-  for (const { live, aside, names } of exchanges) {
+  for (const { live, staged, aside, names } of exchanges) {
     // If the agent has removed a release meanwhile, its files stay rescued.
     if (!aside || (await disk.realPath(live)) !== live) continue;
-    await move(disk, await listLive(disk, { live: aside, names }), aside, live);
+    const old = await listLive(disk, { live: aside, names });
+    await move(disk, old, aside, live).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "EXDEV" || !staged) throw error;
+      return copyBack(disk, old, aside, live);
+    });
   }
   await requireMounted(disk, exchanges);
   await removeJournal(disk, clearing);
@@ -301,6 +307,22 @@ async function move(disk: TreeDisk, names: readonly string[], from: string, to: 
   for (const name of names) await disk.rename(join(from, name), join(to, name));
   for (const folder of [to, from])
     if (await disk.exists(folder)) await syncFolderIfPossible(disk, folder);
+}
+
+/**
+ * Copies the old entries that `live` lacks, because it is now on another file system than `aside`. Each
+ * appears whole or not at all. The originals stay rescued, so this can be repeated after a crash.
+ */
+async function copyBack(disk: TreeDisk, names: readonly string[], aside: string, live: string) {
+  const copy = join(live, stagingName, "old");
+  for (const name of names) {
+    if (await disk.statEntry(join(live, name))) continue;
+    await disk.removeTree(copy);
+    await cloneEntry(disk, join(aside, name), copy);
+    // A socket or a pipe has no copy.
+    if (await disk.statEntry(copy)) await disk.rename(copy, join(live, name));
+  }
+  await syncFolderIfPossible(disk, live);
 }
 
 async function listLive(disk: TreeDisk, { live, names }: Exchange): Promise<string[]> {
