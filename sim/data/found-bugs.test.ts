@@ -71,3 +71,15 @@ it("undoes a restore that has failed on a full disk after the data has moved to 
   const fault: Trigger = ["noNames", "before", /^rename \S*kept\/shop\/uploads \S*rescued/];
   return expectSurvival({ name: "moved-restore", setup, steps }, fault);
 });
+
+it("refuses a restore while the volume that has the link to the data is not mounted", () => {
+  const setup = [
+    { do: "deploy", keep: ["db.sqlite3"] },
+    { do: "backUp" },
+    { do: "moveToVolume", of: "kept", by: "mount" },
+    { do: "moveToVolume", of: "app", by: "link" },
+    { do: "deploy", keep: ["db.sqlite3", "uploads"] },
+  ] as const;
+  const steps = [{ do: "forgetVolumes", meanwhile: { do: "restore" } }] as const;
+  return expectSurvival({ name: "link-on-volume", setup, steps });
+});

@@ -126,7 +126,11 @@ export async function describeContract(
   const home = (await disk.realPath(dataFolder)) ?? dataFolder;
   const filled = [];
   const volumes = new Set<string>();
-  if (inventory.folder) volumes.add(await disk.mountOf(inventory.folder));
+  if (inventory.folder) {
+    // If kept/WORKER is a link, the volume that has the link is needed too.
+    const parent = await disk.realPath(dirname(keptFolder(dataFolder, worker)));
+    for (const path of [parent ?? home, inventory.folder]) volumes.add(await disk.mountOf(path));
+  }
   for (const kept of inventory.paths) {
     const { path, directory } = kept;
     volumes.add(await disk.mountOf(directory));

@@ -71,7 +71,7 @@ export const dataRecordSchema = z.object({
    * directory. Agents up to release 0.4.0 do not write this field.
    */
   filled: z.array(z.object({ path: z.string(), inode: z.number() })).optional(),
-  /** The mount points of the volumes that hold the data, apart from that of the agent's directory. */
+  /** The mount points of the volumes that hold the data or a link to it, apart from that of the agent's directory. */
   volumes: z.array(z.string()).optional(),
   /** The real paths of the files in releases that have replaced their links, and are the data. */
   replacements: z.array(z.string()).optional(),
