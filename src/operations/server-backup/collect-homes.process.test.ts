@@ -26,9 +26,9 @@ function startSite() {
   const author = { ...world.author, store: world.store.client() };
   const common = { host: new MemoryHost(), giveToApp: async () => {} };
   const announced: string[] = [];
-  const restore = () =>
+  const restore = (to?: string) =>
     restoreData(
-      { agent: "one", identity: "one", cluster: "c", files, worker: app },
+      { agent: "one", identity: "one", cluster: "c", files, worker: app, to },
       {
         ...{ ...common, author, repository: site.open() },
         confirm: async (_, warnings) => void announced.push(...warnings),
@@ -78,6 +78,20 @@ describe.skipIf(!hasBackupPrograms)("a home directory", () => {
     await restore();
     expect(both()).toEqual(["saved", "saved"]);
     expect(announced).toEqual([`the home directory of ${app} is replaced too`]);
+  });
+
+  test("of an app with a database elsewhere returns only from a selected backup", async () => {
+    const { home, world, backUp, latest, restore, read } = startSite();
+    await backUp();
+    world.worker({ name: app, dumpCommand: "pg_dump" });
+    writeTree(home, { ".app/flows": "newer" });
+    await expect(restore()).rejects.toMatchObject({
+      message: expect.stringContaining("has no kept data, and its backups are dumps"),
+      hint: expect.stringContaining("To restore its home directory, select a backup with --to"),
+    });
+    expect(read()).toBe("newer");
+    await restore((await latest()).short_id);
+    expect(read()).toBe("saved");
   });
 
   test("is saved without the store, and reaches an empty server", async () => {

@@ -147,12 +147,12 @@ async function planRestore(
   const { files, worker, to } = options;
   const all = await repository.list();
   const cluster = await readClusterState(author.store);
+  refuseDumpOnlyWorker(cluster, all, options);
   const ofHome = planHomeRestore(options, cluster, all);
   if (ofHome) {
     await confirm(ofHome.snapshot, ofHome.warnings);
     return { snapshot: ofHome.snapshot, names: [] };
   }
-  refuseDumpOnlyWorker(cluster, all, options);
   const holder = `id=${cluster.data.get(worker)?.identity}`;
   const servers = await readServers(author.store);
   // Servers that a recovery has given up can return together, and write with their old store.
