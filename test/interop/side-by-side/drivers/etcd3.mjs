@@ -1,4 +1,5 @@
 // Drives the npm client etcd3. ../driver.mjs describes the protocol.
+import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { Etcd3 } from "etcd3";
 import { ConnectionPool } from "etcd3/lib/connection-pool.js";
@@ -12,7 +13,10 @@ const commands = {
     const client = new Etcd3({ hosts: endpoints.toReversed() });
     const lease = client.lease(ttlSeconds);
     lease.on("lost", (error) => console.log(`${key} lease-lost ${error}`));
-    console.log(`${key} lease ${await lease.grant()}`);
+    // If the fault caught the first renewal on one server only, the two leases would have different
+    // schedules, and chance would decide which of them survives.
+    const [leaseId] = await Promise.all([lease.grant(), once(lease, "keepaliveSucceeded")]);
+    console.log(`${key} lease ${leaseId}`);
     const watcher = await client.watch().key(key).create();
     watcher.on("put", () => console.log(`${key} event`));
     for (const event of ["error", "end"])
