@@ -80,7 +80,8 @@ describe.each(serverKinds)("%s", (kind) => {
 
   test("a full quota leads to du, whose remedies make room", async () => {
     const { client, run, json } = await start([
-      "--quota-backend-bytes=2000000",
+      // Free pages can take over half of etcd's quota, and the history must still reach 1 MB.
+      "--quota-backend-bytes=4000000",
       "--backend-batch-limit=1",
     ]);
     const fill = async () => {
