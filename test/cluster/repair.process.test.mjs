@@ -1,8 +1,9 @@
 // Damages the files of real cluster members, and observes the repair as clients and operators do.
 // The simulator covers many more interleavings, and the interop suite `repair` covers mixed clusters.
-import { cpSync, renameSync, rmSync, truncateSync } from "node:fs";
+import { cpSync, readdirSync, renameSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { downloadFolderName } from "../../dist/src/store/member/snapshot/database-download.js";
 import { checkHistory } from "../support/check-history.mjs";
 import { startCluster } from "../support/cluster.mjs";
 import { endOfWal, flipBit, spotIn, zeroWalTail } from "../support/damage.mjs";
@@ -59,12 +60,9 @@ test("a member that is killed during a repair completes it after its restart", a
   const victim = await cluster.follower();
   const written = await fill(victim, 70, 100_000);
   await damageTable(victim);
-  // The replicated writes have exceeded the limit too, so those connections are closed first.
-  for (const name of cluster.names) {
-    cluster.network.separate(name, victim.name, "cut");
-    cluster.network.separate(name, victim.name, "open");
-    cluster.network.setRule(name, victim.name, { maxBytes: 5_000_000 });
-  }
+  // The download of 7 MB then takes 14 s. A link that loses data would not delay it, because it resumes.
+  for (const name of cluster.names)
+    cluster.network.setRule(name, victim.name, { bytesPerSecond: 500_000 });
   expect(await runPortal(victim, "endpoint", "scrub")).toMatchObject({
     status: 1,
     output: expect.stringMatching(/damaged/),
@@ -73,6 +71,7 @@ test("a member that is killed during a repair completes it after its restart", a
     .poll(async () => (await readRepairs(victim)).damages[0].doneBytes, { interval: 100 })
     .toBeGreaterThan(0);
   await victim.kill();
+  expect(readdirSync(join(victim.dataDir, "member"))).toContain(downloadFolderName);
   cluster.network.heal();
   await victim.start();
   await assertWhole(cluster, written);
