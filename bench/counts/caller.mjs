@@ -8,6 +8,7 @@ const value = "v".repeat(200);
 let serial = 1_000_000;
 const connect = () => new Client({ endpoints: endpoint, timeoutMs: 600_000 });
 let client;
+let watchingClient;
 let events;
 
 const calls = {
@@ -31,7 +32,9 @@ async function run({ call, callers, rounds, connects }) {
     await client.put("first", value);
   }
   if (connects && call.includes("watch")) {
-    const watcher = connect().watch("watched");
+    await watchingClient?.close();
+    watchingClient = connect();
+    const watcher = watchingClient.watch("watched");
     await watcher.ready;
     events = watcher[Symbol.asyncIterator]();
   }

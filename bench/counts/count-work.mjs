@@ -31,6 +31,8 @@ const execArgv = [
   `--import=${new URL("counter.mjs", import.meta.url)}`,
   ...["--expose-gc", "--min-semi-space-size=128", "--max-semi-space-size=128"],
 ];
+/** The member would write its compile cache in the background, during a count. */
+const env = { ...process.env, NODE_DISABLE_COMPILE_CACHE: "1" };
 
 /** Resolves to `{ calls, promises, bytes, functions }` per request, for each side of each workload. */
 export async function countWork(checkout) {
@@ -42,7 +44,7 @@ export async function countWork(checkout) {
     ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${advertisedUrl}`],
     ...["--heartbeat-interval=5000", "--election-timeout=50000", "--backend-batch-interval=1h"],
   ];
-  const server = fork(join(checkout, "bin/portal.cjs"), ["etcd", ...flags], { execArgv });
+  const server = fork(join(checkout, "bin/portal.cjs"), ["etcd", ...flags], { execArgv, env });
   const client = fork(new URL("caller.mjs", import.meta.url), [checkout, url], { execArgv });
   const exits = [server, client].map((child) => once(child, "exit"));
   const failure = Promise.race(exits).then(() => Promise.reject(new Error("a process has exited")));
@@ -61,7 +63,8 @@ export async function countWork(checkout) {
     const results = {};
     await answerOf(client);
     // Background work, such as that after the start, can only add to a count, so the lower of two is kept.
-    for (const [name, workload] of [...Object.entries(workloads), ...Object.entries(workloads)]) {
+    // The repeat follows at once, because a later workload's watch or lease would add to it too.
+    for (const [name, workload] of Object.entries(workloads).flatMap((entry) => [entry, entry])) {
       await ask(client, { ...workload, rounds: 1, connects: true });
       await Promise.all([ask(server, "start"), ask(client, "start")]);
       await ask(client, workload);
