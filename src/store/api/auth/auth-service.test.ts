@@ -1,8 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { CallContext } from "../../../rpc/grpc/server-types.ts";
-import { EtcdErrors } from "../../../wire/errors.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { addUser } from "../../auth/auth-changes.ts";
 import { AuthService } from "./auth-service.ts";
 import { AuthWorld, callWith } from "./testing/auth-world.ts";
@@ -24,11 +23,12 @@ function setUp() {
     isMatch: vi.fn(async (password: string, hash: string) => password === hash),
   };
   const tokens = { newSeed: () => "", issue: async (user: string) => `token of ${user}` };
-  const dependencies = { replica, passwords, tokens, callers: world.callers, log: silentLogger };
+  const log = { warn: vi.fn() };
+  const dependencies = { replica, passwords, tokens, callers: world.callers, log };
   const service = new AuthService({ bcryptCost: 4 }, { ...dependencies, clock: new ManualClock() });
   const logIn = (name: string, password: string) =>
     service.authenticate({ name, password }, callWith() as CallContext);
-  return { world, replica, passwords, service, logIn };
+  return { world, replica, passwords, log, service, logIn };
 }
 
 test("a login fails if the password changes while it is being verified", async () => {
@@ -79,4 +79,13 @@ test("an invalid token is refused before a password is hashed or the status is r
   );
   await expect(service.authStatus({}, call)).rejects.toMatchObject(EtcdErrors.invalidAuthToken);
   expect(passwords.hash).not.toHaveBeenCalled();
+});
+
+test("a wrong password is logged, but a login that was cancelled before its check is not", async () => {
+  const { passwords, log, logIn } = setUp();
+  passwords.isMatch.mockRejectedValueOnce(toStatusError(EtcdErrors.canceled));
+  await expect(logIn("ada", "secret")).rejects.toMatchObject(EtcdErrors.canceled);
+  expect(log.warn).not.toHaveBeenCalled();
+  await expect(logIn("ada", "wrong")).rejects.toMatchObject(EtcdErrors.authFailed);
+  expect(log.warn).toHaveBeenCalledOnce();
 });

@@ -59,6 +59,8 @@ const noPasswordUser = "auth: authentication failed, password was given for no p
  */
 const maxAttempts = 10;
 const maxLoggedNameLength = 256;
+/** These failures of a login say nothing about its password, so they are not logged. */
+const excusedErrors = [outOfService, EtcdErrors.authNotEnabled, EtcdErrors.canceled];
 const { methods } = rpc.AuthDefinition;
 
 export class AuthService implements Handlers {
@@ -90,8 +92,7 @@ export class AuthService implements Handlers {
     const { replica, log, relay } = this.#dependencies;
     const logIn = (propose: (entry: Uint8Array) => Promise<Uint8Array>) =>
       this.#logIn(request, requesterOf(call), propose).catch((error: unknown) => {
-        const isExcused =
-          isEtcdError(error, outOfService) || isEtcdError(error, EtcdErrors.authNotEnabled);
+        const isExcused = excusedErrors.some((excused) => isEtcdError(error, excused));
         if (error instanceof StatusError && !isExcused) {
           const user = request.name.slice(0, maxLoggedNameLength);
           this.#failures.log((suppressed) =>
