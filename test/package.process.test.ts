@@ -147,7 +147,7 @@ test("the CycloneDX list names every bundled and installed package once, and no 
   expect(names).not.toContain("vitest");
 });
 
-test("under Node's permission model, a member serves from memory and explains why it cannot use a disk", async () => {
+test("under Node's permission model, a member serves from memory and explains a refusal to sync", async () => {
   const program = write(
     "permission.mjs",
     `import { Client, Portal } from "portal-kv";
@@ -158,7 +158,7 @@ test("under Node's permission model, a member serves from memory and explains wh
     await client.close();
     await portal.close();
     await Portal.start({ dataDir: "restricted" }).then(
-      (started) => started.close(),
+      (started) => started.close().then(() => console.log("opened")),
       (error) => console.log(error.code, error.message),
     );`,
   );
@@ -168,8 +168,13 @@ test("under Node's permission model, a member serves from memory and explains wh
     ...["--allow-net"].filter(has),
     ...["--allow-fs-read=*", "--allow-fs-write=*", "--no-warnings"],
   ];
+  // Node 20.19 still allows a sync there.
+  const sync = `try { fs.fsyncSync(fs.openSync("permission.mjs", "r+")) } catch (error) { error.code }`;
+  const refusal = await run(process.execPath, ...flags, "--print", sync);
   expect(await run(process.execPath, ...flags, program)).toMatch(
-    /^hello\nERR_ACCESS_DENIED Cannot open restricted: .*permission model.*memory: true/,
+    refusal.includes("ERR_ACCESS_DENIED")
+      ? /^hello\nERR_ACCESS_DENIED Cannot open restricted: .*permission model.*memory: true/
+      : /^hello\nopened\n$/,
   );
 });
 
