@@ -17,8 +17,10 @@ export type ConfigLayer = ConfigTree | ((below: ConfigTree) => ConfigTree);
 export interface NamedText {
   readonly words: readonly string[];
   readonly text: string;
-  /** The environment variable to warn of if the words match no setting. */
+  /** The environment variable that holds the text. */
   readonly variable?: string;
+  /** True if the variable has the program's prefix, and should therefore match a setting. */
+  readonly hasPrefix?: boolean;
   /** True if the text is the argument after a flag, so that it may not be the flag's value. */
   readonly isNextArgument?: boolean;
 }

@@ -8,7 +8,7 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
-import { checkMessage, checkSchema, validValue } from "../../base/options/check-message.ts";
+import { checkSchema, validValue } from "../../base/options/check-message.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -18,6 +18,7 @@ import { type ConfigLayer, type ConfigTree, isTree, valueAt } from "./config-tre
 import { MergedLayers } from "./merged-layers.ts";
 import { schemasAt } from "./schemas-at.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
+import { withOrigin } from "./variable-origins.ts";
 
 /** The validation and logging of `Config.open`. */
 export interface ConfigOptions {
@@ -122,13 +123,13 @@ export class Config implements AsyncDisposable {
     const value = this.#valueFor(path, schema);
     if (this.#hasApplied(path, schema)) return value;
     try {
-      const valid = validate(path, schema, value);
+      const valid = this.#validate(path, schema, value);
       this.#rememberValid(path, value);
       return valid;
     } catch (error) {
       if (!this.#lastValid.has(path) || !(error instanceof StatusError)) throw asUsageError(error);
       this.#log.error("invalid value, keeping the last valid one", { path, error });
-      return validate(path, schema, this.#lastValid.get(path));
+      return this.#validate(path, schema, this.#lastValid.get(path));
     }
   }
 
@@ -222,8 +223,7 @@ export class Config implements AsyncDisposable {
   /** Makes `merged` the current state. Rejects without a change if it is invalid. */
   async #apply(merged: MergedLayers): Promise<void> {
     const tree = merged.valueFor("", this.#schema) as ConfigTree;
-    const code = Status.FAILED_PRECONDITION;
-    const checked = await checkMessage(this.#schema, tree, code, describe(""));
+    const checked = await this.#validateAsync("", this.#schema, tree, merged);
     this.#isConverted = isTree(checked);
     this.#tree = isTree(checked) ? checked : tree;
     this.#merged = merged;
@@ -241,14 +241,43 @@ export class Config implements AsyncDisposable {
     const value = this.#valueFor(path, schema);
     if (schema && this.#hasApplied(path, schema)) return { value };
     try {
-      const code = Status.FAILED_PRECONDITION;
-      const valid = await checkMessage(schema, value, code, describe(path));
+      const valid = await this.#validateAsync(path, schema, value, this.#merged);
       if (schema) this.#rememberValid(path, value);
       return { value: valid };
     } catch (error) {
       this.#log.error("invalid value, keeping the last valid one", { path, error });
       return undefined;
     }
+  }
+
+  #validate(path: string, schema: StandardSchemaV1, value: unknown): unknown {
+    const result = schema["~standard"].validate(value);
+    if (result instanceof Promise) throw new TypeError(`The schema of ${path} is asynchronous`);
+    return this.#outputOf(result, { path, schema, input: value }, this.#merged);
+  }
+
+  async #validateAsync(
+    path: string,
+    schema: StandardSchemaV1 | undefined,
+    value: unknown,
+    merged: MergedLayers,
+  ): Promise<unknown> {
+    if (schema === undefined) return value;
+    const result = await schema["~standard"].validate(value);
+    return this.#outputOf(result, { path, schema, input: value }, merged);
+  }
+
+  /** Returns the output of a schema, or throws its issues with the variables that caused them. */
+  #outputOf(
+    result: StandardSchemaV1.Result<unknown>,
+    checked: { readonly path: string; readonly schema: StandardSchemaV1; readonly input: unknown },
+    merged: MergedLayers,
+  ): unknown {
+    if (result.issues === undefined) return result.value;
+    const { path, schema } = checked;
+    const origins = merged.variablesFor(this.#schema ? "" : path, this.#schema ?? schema);
+    const issues = Array.from(result.issues, (issue) => withOrigin(issue, checked, origins));
+    return validValue({ issues }, Status.FAILED_PRECONDITION, describe(path));
   }
 
   /** Reports whether `schema` has already converted the value, as part of the whole schema. */
@@ -261,12 +290,6 @@ export class Config implements AsyncDisposable {
     if (this.#lastValid.size < maxPaths || this.#lastValid.has(path))
       this.#lastValid.set(path, value);
   }
-}
-
-function validate(path: string, schema: StandardSchemaV1, value: unknown): unknown {
-  const result = schema["~standard"].validate(value);
-  if (result instanceof Promise) throw new TypeError(`The schema of ${path} is asynchronous`);
-  return validValue(result, Status.FAILED_PRECONDITION, describe(path));
 }
 
 function isSource(source: ConfigSource | ConfigTree): source is ConfigSource {

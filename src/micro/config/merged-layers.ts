@@ -1,6 +1,7 @@
 // One state of a configuration's sources. It remembers which values were given as text, so that they
 // can take their names and types from a schema without changing the order of the layers.
 
+import { isDeepStrictEqual } from "node:util";
 import {
   type ConfigLayer,
   type ConfigTree,
@@ -13,7 +14,8 @@ import {
   valueAt,
 } from "./config-tree.ts";
 import { declaredPath, fitText } from "./fit-text.ts";
-import { shapesAt, shapesOf } from "./schema-shape.ts";
+import { type Shape, shapesAt, shapesOf } from "./schema-shape.ts";
+import type { VariableOrigin } from "./variable-origins.ts";
 
 interface Layer {
   readonly tree: ConfigTree;
@@ -58,21 +60,31 @@ export class MergedLayers {
     const hasNames = root.some(({ fields }) => fields !== undefined);
     return this.#layers.flatMap(({ texts = [], hasValuesBelow }) =>
       texts.flatMap((text) => {
-        if (text.variable === undefined || declaredPath(text, root)) return [];
+        if (text.variable === undefined || !text.hasPrefix || declaredPath(text, root)) return [];
         const isKept = shapesAt(root, text.path).length > 0;
         return isKept && (text.isKnown || !(hasNames || hasValuesBelow)) ? [] : [text.variable];
       }),
     );
   }
 
+  /** Lists the variables that are in effect for a schema at `path`. */
+  variablesFor(path: string, schema: unknown): VariableOrigin[] {
+    const root = shapesFromRoot(path, schema);
+    const tree = this.#fitted(path, schema);
+    return this.#layers.flatMap(({ texts = [] }) =>
+      texts.flatMap((text) => {
+        const { variable } = text;
+        if (variable === undefined) return [];
+        return fitText(text, root)
+          .filter((one) => isDeepStrictEqual(valueAt(tree, one.path.join(".")), one.value))
+          .map((one) => ({ variable, path: one.path.join(".") }));
+      }),
+    );
+  }
+
   /** Merges the layers for a schema at `path`. Values outside that path may be missing. */
   #fitted(path: string, schema: unknown): ConfigTree {
-    const names = path === "" ? [] : path.split(".");
-    const enclose = (inner: unknown, name: string) => ({
-      type: "object",
-      properties: { [name]: inner },
-    });
-    const root = shapesOf(names.reduceRight(enclose, schema));
+    const root = shapesFromRoot(path, schema);
     const wanted = normalizeName(path);
     let hasChanged = false;
     const trees = this.#layers.map(({ tree, texts }) => {
@@ -86,4 +98,14 @@ export class MergedLayers {
     });
     return hasChanged ? mergeAll(trees) : this.#tree;
   }
+}
+
+/** Describes a whole configuration that has `schema` at `path`. */
+function shapesFromRoot(path: string, schema: unknown): readonly Shape[] {
+  const names = path === "" ? [] : path.split(".");
+  const enclose = (inner: unknown, name: string) => ({
+    type: "object",
+    properties: { [name]: inner },
+  });
+  return shapesOf(names.reduceRight(enclose, schema));
 }

@@ -143,7 +143,7 @@ export function fromEnvironment(
     const text = String(value).replace(/\r$/, "");
     const words = name.slice(prefix.length).toLowerCase().split("_").filter(Boolean);
     // Without a prefix, most variables belong to other programs and deserve no warning.
-    if (words.length > 0) texts.push({ words, text, ...(prefix !== "" && { variable: name }) });
+    if (words.length > 0) texts.push({ words, text, variable: name, hasPrefix: prefix !== "" });
   }
   return { name: "the environment", open: async () => layerOf(texts) };
 }
