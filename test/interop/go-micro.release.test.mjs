@@ -17,7 +17,7 @@ import { binary } from "./binaries.mjs";
 import { runProgram, startServer } from "./fixtures.mjs";
 
 const endpoints = Object.fromEntries(
-  ["Hello", "Inspect", "Fail", "Panic", "Missing"].map((name) => [`Greeter.${name}`, {}]),
+  ["Hello", "Inspect", "Wait", "Fail", "Panic", "Missing"].map((name) => [`Greeter.${name}`, {}]),
 );
 let store;
 let client;
@@ -74,8 +74,19 @@ test("every failure of a handler reaches the caller", async () => {
   await expect(fail("", 0)).rejects.toMatchObject({ code: Status.UNKNOWN });
   await expect(fail(5, 0)).rejects.toThrow("cannot unmarshal");
   await expect(caller["Greeter.Missing"]({})).rejects.toThrow("can't find method");
-  await expect(caller["Greeter.Panic"]({})).rejects.toThrow("did not complete the call");
+  const panic = (timeoutMs) => caller["Greeter.Panic"]({}, { timeoutMs });
+  await expect(panic(Infinity)).rejects.toThrow("did not complete the call");
+  await expect(panic(500)).rejects.toMatchObject({ code: Status.DEADLINE_EXCEEDED });
 });
+
+test.each([600_000, Infinity])(
+  "a handler's context lasts with a timeout of %d ms",
+  async (timeoutMs) => {
+    const name = `waiting-${timeoutMs}`;
+    await serveInGo(name);
+    expect(await callerOf(name)["Greeter.Wait"]({}, { timeoutMs })).toEqual({ text: "done" });
+  },
+);
 
 test("calls avoid an instance that was killed", async () => {
   const [{ child }] = await Promise.all([serveInGo("pair"), serveInGo("pair")]);

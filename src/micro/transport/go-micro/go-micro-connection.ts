@@ -1,8 +1,7 @@
 // Makes unary JSON calls to go-micro's default server, and refuses all other calls before sending.
 //
 // Each call has its own HTTP/1.1 connection. Over HTTP/2, go-micro takes each chunk of a body for a
-// message, and abandons the call when the request ends. On a connection that is kept alive, it never
-// answers a call whose handler panics.
+// message, and abandons the call when the request ends.
 
 import type { ClientRequest } from "node:http";
 import { errorText } from "../../../base/error-text.ts";
@@ -72,7 +71,7 @@ export class GoMicroConnection implements Connection {
       const { host, port, path, secure = tls !== undefined } = endpointOf(this.#address);
       const http = await (secure ? import("node:https") : import("node:http"));
       if (call.hasEnded) return;
-      const headers = { ...requestHeaders(call.head), connection: "close" };
+      const headers = requestHeaders(call.head);
       const target = { host, port, socketPath: path, ...tlsFor(this.#address, tls) };
       request = http.request({ ...target, method: "POST", headers, agent: false });
       request.once("socket", (socket) =>

@@ -43,8 +43,17 @@ export function requestHeaders(head: CallHead): Headers {
     "content-type": head.contentType,
     "micro-service": head.service,
     "micro-endpoint": head.endpoint,
-    ...(head.timeoutMs <= maxTimeoutMs && { timeout: `${Math.ceil(head.timeoutMs)}000000` }),
+    ...deadlineHeaders(head.timeoutMs),
   };
+}
+
+/**
+ * With "Connection: close", go-micro cancels a context that has a timeout before the handler starts.
+ * With "keep-alive", it never answers if the handler panics, so only a deadline would end that call.
+ */
+function deadlineHeaders(timeoutMs: number): Headers {
+  if (timeoutMs > maxTimeoutMs) return { connection: "close" };
+  return { connection: "keep-alive", timeout: `${Math.ceil(timeoutMs)}000000` };
 }
 
 /** Returns the handler's reply, or the failure that the response reports. */

@@ -51,6 +51,17 @@ func (Greeter) Inspect(ctx context.Context, _ *Request, reply *Reply) error {
 	return nil
 }
 
+// Wait fails if its context ends within 200 ms, as a database query would.
+func (Greeter) Wait(ctx context.Context, _ *Request, reply *Reply) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(200 * time.Millisecond):
+		reply.Text = "done"
+		return nil
+	}
+}
+
 // Fail returns an error with the requested code, or a plain Go error for the code 0.
 func (Greeter) Fail(_ context.Context, request *Request, _ *Reply) error {
 	if request.Code == 0 {
