@@ -86,6 +86,11 @@ test.each<[string, z.ZodType, unknown]>([
   expect(warnings).toEqual([]);
 });
 
+test("an empty variable adds no undeclared name to a strict schema", async () => {
+  const schema = z.strictObject({ myX: z.number().default(5) });
+  expect((await open([env({ A_MY_X: "" })], schema)).tree).toEqual({ myX: 5 });
+});
+
 test("an empty variable still clears a value of an earlier source", async () => {
   const { tree } = await open([{ myX: "a" }, env({ A_MY_X: "" })], z.object({ myX: z.string() }));
   expect(tree).toEqual({ myX: "" });

@@ -18,9 +18,9 @@ export function fitText(placed: PlacedText, root: readonly Shape[]): readonly Se
   const isCoerced = shapes.some((shape) => shape.isCoerced);
   const value = isCoerced ? placed.value : read(placed, placed.value, shapes);
   const inPlace = value === placed.value ? placed : { path, value };
-  // Compose passes an unset variable as an empty one, which must not replace the schema's default.
-  if (text === "") return [inPlace];
   const isKept = shapes.length > 0;
+  // Compose passes an unset variable as an empty one, which must not replace the schema's default.
+  if (text === "") return isKept ? [inPlace] : [];
   const declared = isKept && placed.isKnown ? undefined : declaredPath(placed, root);
   if (declared === undefined || declared.every((name, at) => name === path[at])) return [inPlace];
   const renamed = {

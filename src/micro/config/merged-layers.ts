@@ -93,7 +93,8 @@ export class MergedLayers {
         ({ name }) => name.startsWith(wanted) || wanted.startsWith(name),
       );
       const settings = related.flatMap((text) => fitText(text, root));
-      hasChanged ||= settings.some((setting, at) => setting !== related[at]);
+      hasChanged ||=
+        related.some((text, at) => text !== settings[at]) || settings.length > related.length;
       return treeOf(settings);
     });
     return hasChanged ? mergeAll(trees) : this.#tree;
