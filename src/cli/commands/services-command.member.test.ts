@@ -1,6 +1,8 @@
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { patience } from "../../base/testing/patience.ts";
+import { textCodec } from "../../micro/codec/codec.ts";
+import { standardCodecs } from "../../micro/codec/codecs.ts";
 import { defineService } from "../../micro/contract/contract.ts";
 import { PortalRegistry } from "../../micro/registry/portal-registry.ts";
 import { Service } from "../../micro/service/service.ts";
@@ -133,4 +135,27 @@ test("watch prints instances as they register and deregister", async () => {
   }, patience);
   process.emit("SIGTERM");
   await watching;
+});
+
+test("a call keeps the digits of large integers, and prints its reply on one line", async () => {
+  const codecs = standardCodecs.with({ ...textCodec, contentType: "application/json" });
+  const contract = defineService("mirror", { echo: { request: z.string(), response: z.string() } });
+  const mirror = new Service(
+    contract,
+    { echo: (text) => text },
+    { registry, codecs, propagateMs: 1 },
+  );
+  await mirror.start();
+  onTestFinished(() => mirror.stop());
+  const { out } = await run(["call", "mirror", "echo", '{\r\n  "id":1234567890123456789\n}\n']);
+  expect(out).toBe('{"id":1234567890123456789}\n');
+});
+
+test.each(["stats", "logs", "trace"])("%s refuses a go-micro service", async (command) => {
+  const metadata = { protocol: "mucp", server: "mucp", transport: "http" };
+  const nodes = [{ id: "1", address: service.address, metadata }];
+  const record = { name: "go", version: "1", metadata: {}, endpoints: [], nodes };
+  await registry.register(record);
+  onTestFinished(() => registry.deregister(record));
+  expect((await run([command, "go"])).err).toContain("go is a go-micro service");
 });

@@ -147,7 +147,12 @@ export class CommandRun {
   }
 
   printJson(value: unknown): Promise<void> {
-    const text = `${JSON.stringify(value)}\n`;
+    return this.printJsonText(JSON.stringify(value));
+  }
+
+  /** Like `printJson`, for a value that is already serialized on one line. */
+  printJsonText(json: string): Promise<void> {
+    const text = `${json}\n`;
     return this.cli.print(this.cli.io.stdout.isTTY ? text : Buffer.from(text));
   }
 

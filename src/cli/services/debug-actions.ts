@@ -12,6 +12,7 @@ import { NetworkClient } from "../../micro/client/network-client.ts";
 import { type DebugSpan, debugContract } from "../../micro/debug/debug-contract.ts";
 import { serviceNotFound } from "../../micro/registry/not-found.ts";
 import type { ServiceNode } from "../../micro/registry/registry.ts";
+import { isGoMicro } from "../../micro/transport/go-micro/go-micro-messages.ts";
 import { standardTransports } from "../../micro/transport/transport-rules.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
@@ -172,6 +173,10 @@ async function withInstances<Result>(
   return withRegistry(run, async (registry) => {
     const nodes = (await registry.getService(service)).flatMap((record) => record.nodes);
     if (nodes.length === 0) throw await serviceNotFound(registry, service);
+    if (nodes.every(({ metadata }) => isGoMicro(metadata))) {
+      const text = `${service} is a go-micro service, and this command needs Portal's debug endpoints`;
+      throw new OperationError(text, "use go-micro's own tools");
+    }
     const clients = new Map<string, NetworkClient>();
     const clientFor = ({ metadata: { transport = "http" } }: ServiceNode) => {
       const known = clients.get(transport);

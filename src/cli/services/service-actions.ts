@@ -6,6 +6,8 @@ import { PortalError } from "../../client/errors.ts";
 import { repliesAreStreamed, requestsAreStreamed } from "../../micro/call/call.ts";
 import { findEndpoint } from "../../micro/client/find-endpoint.ts";
 import { NetworkClient } from "../../micro/client/network-client.ts";
+import type { Codec } from "../../micro/codec/codec.ts";
+import { jsonCodec } from "../../micro/codec/json-codec.ts";
 import { PortalRegistry } from "../../micro/registry/portal-registry.ts";
 import type { Registry, ServiceRecord } from "../../micro/registry/registry.ts";
 import type { CommandRun } from "../context/command-run.ts";
@@ -17,6 +19,20 @@ export interface CallFlags {
   readonly address?: string;
   readonly header?: readonly string[];
 }
+
+/** Passes messages on as JSON text, because parsing and serializing them would round large integers. */
+const jsonTextCodec: Codec = {
+  contentType: jsonCodec.contentType,
+  encode: (text) => Buffer.from((text as string | undefined) ?? ""),
+  decode(bytes) {
+    if (jsonCodec.decode(bytes) === undefined) return undefined;
+    // A line break in JSON is always whitespace between tokens.
+    return Buffer.from(bytes)
+      .toString()
+      .trim()
+      .replace(/[\r\n]\s*/g, "");
+  },
+};
 
 export async function list(run: CommandRun, args: string[]): Promise<void> {
   const [service] = args;
@@ -40,7 +56,7 @@ export async function call(run: CommandRun, args: string[], flags: CallFlags): P
     const example = `e.g. portal services call greeter hello '{"name": "Ann"}'`;
     throw new UsageError("call takes a service and an endpoint", example);
   }
-  const messages = texts.map((text) => parseJson(text));
+  const messages = texts.map(checkJson);
   await withRegistry(run, (registry, client) =>
     callOnce(run, { registry, client }, { service, endpoint, messages, flags }),
   );
@@ -77,7 +93,7 @@ export async function repl(run: CommandRun): Promise<void> {
         if (service === "list") await list(run, endpoint === "" ? [] : [endpoint]);
         else if (service === "help") cli.note(`e.g. greeter hello {"name": "Ann"}; list; exit`);
         else if (service !== "") {
-          const messages = text === "" ? [] : [parseJson(text)];
+          const messages = text === "" ? [] : [checkJson(text)];
           await callOnce(run, { registry, client }, { service, endpoint, messages, flags: {} });
         }
       } catch (error) {
@@ -92,7 +108,7 @@ export async function repl(run: CommandRun): Promise<void> {
 interface CallRequest {
   readonly service: string;
   readonly endpoint: string;
-  readonly messages: readonly unknown[];
+  readonly messages: readonly string[];
   readonly flags: CallFlags;
 }
 
@@ -110,7 +126,8 @@ async function callOnce(
   const headers = parseHeaders(flags.header);
   const { address } = flags;
   const options = { headers, ...(address !== undefined && { address }) };
-  const print = (reply: unknown) => (reply === undefined ? undefined : run.printJson(reply));
+  const print = (reply: unknown) =>
+    reply === undefined ? undefined : run.printJsonText(String(reply));
   try {
     if (repliesAreStreamed(endpoint.kind)) {
       for await (const reply of client.stream(endpoint, request, options)) await print(reply);
@@ -129,7 +146,7 @@ export async function withRegistry<Result>(
 ): Promise<Result> {
   return run.withClient(async (store) => {
     const registry = new PortalRegistry(store);
-    const client = new NetworkClient({ registry });
+    const client = new NetworkClient({ registry, codecs: { of: () => jsonTextCodec } });
     try {
       return await use(registry, client);
     } catch (error) {
@@ -168,9 +185,10 @@ function tableOf(run: CommandRun, records: readonly ServiceRecord[], isDetailed:
   return plainTable(["INSTANCE", "VERSION", "ADDRESS", "METADATA"], rows, run.screen);
 }
 
-function parseJson(text: string): unknown {
+function checkJson(text: string): string {
   try {
-    return JSON.parse(text);
+    JSON.parse(text);
+    return text;
   } catch (error) {
     throw new UsageError(`${text} is not JSON: ${(error as Error).message}`, "put it in quotes");
   }
