@@ -277,6 +277,25 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await expect.poll(() => page.getByRole("alert").count()).toBe(0);
   });
 
+  test.each(["Workers", "Leases"])("dates the banner by an earlier visit to %s", async (name) => {
+    const page = await open(name.toLowerCase());
+    const visit = async (name: string) => {
+      await page.getByRole("link", { name, exact: true }).click();
+      await page.getByRole("heading", { name, exact: true }).waitFor();
+    };
+    await page.getByRole("heading", { name, exact: true }).waitFor();
+    await expect.poll(() => page.locator(".loading").count()).toBe(0);
+    await visit("Locks");
+    await page.evaluate("Date.now = () => new Date(2099, 5, 1).getTime(); 0");
+    for (const _ of [1, 2]) await page.waitForResponse(/quorum/);
+    await page.route(/\/(api|manage)\//, (route) => route.abort());
+    const banner = () => page.locator(".stale-banner").innerText();
+    await expect.poll(banner).toContain("2099");
+    await visit(name);
+    await expect.poll(banner).not.toContain("2099");
+    await page.unrouteAll({ behavior: "wait" });
+  });
+
   test("keeps an edited value across pages, and still detects a concurrent change", async () => {
     const key = `${root}kept`;
     await dashboard.client.put(key, "a\r\nb\nc");

@@ -1,6 +1,7 @@
 // Tracks whether the data on screen is current. A silent event stream looks like an idle one, so the
 // page regularly asks its server to confirm that the store has a quorum.
 
+import { useEffect } from "preact/hooks";
 import { isPaused, onPauseChange } from "./polling.ts";
 import { RequestFailure, request } from "./request.ts";
 import { Store } from "./store.ts";
@@ -15,6 +16,18 @@ export const probeProblem = new Store<string | undefined>(undefined);
 export const streamProblem = new Store<string | undefined>(undefined);
 /** The browser's time when there was last no problem, or undefined if there has always been one. */
 export const confirmedAt = new Store<number | undefined>(undefined);
+/** The times of the data on screen that remain from an earlier visit, and have not been loaded again. */
+export const keptData = new Store<readonly { readonly at: number }[]>([]);
+
+/** Lists the calling component's data in `keptData`, while `at` is defined. */
+export function useKeptData(at: number | undefined): void {
+  useEffect(() => {
+    if (at === undefined) return;
+    const entry = { at };
+    keptData.set([...keptData.value, entry]);
+    return () => keptData.set(keptData.value.filter((other) => other !== entry));
+  }, [at]);
+}
 
 /** Starts probing, and returns a function that stops it. */
 export function startProbing(): () => void {

@@ -4,18 +4,23 @@
 import { session } from "./request.ts";
 
 const maxEntries = 100;
-const cache = new Map<string, unknown>();
+const cache = new Map<string, { readonly value: unknown; readonly at: number }>();
 
 session.listen((view) => {
   if (view?.state === "signed-out") cache.clear();
 });
 
 export function cachedResponse<Value>(url: string): Value | undefined {
-  return cache.get(url) as Value | undefined;
+  return cache.get(url)?.value as Value | undefined;
+}
+
+/** Returns the browser's time when the cached response arrived. */
+export function cachedAt(url: string): number | undefined {
+  return cache.get(url)?.at;
 }
 
 export function cacheResponse(url: string, value: unknown): void {
   cache.delete(url);
-  cache.set(url, value);
+  cache.set(url, { value, at: Date.now() });
   if (cache.size > maxEntries) cache.delete(cache.keys().next().value as string);
 }

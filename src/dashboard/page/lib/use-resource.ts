@@ -3,10 +3,10 @@
 // is hidden.
 
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
-import { probeProblem } from "./freshness.ts";
+import { probeProblem, useKeptData } from "./freshness.ts";
 import { isPaused, onPauseChange } from "./polling.ts";
 import { RequestFailure, request } from "./request.ts";
-import { cachedResponse, cacheResponse } from "./response-cache.ts";
+import { cachedAt, cachedResponse, cacheResponse } from "./response-cache.ts";
 
 const retryMs = 2_000;
 /** Delay before a reload that was requested while another load was in flight. */
@@ -40,6 +40,7 @@ export function useResource<Value>(
   const [, redraw] = useState(0);
   const [failure, setFailure] = useState<RequestFailure>();
   const shown = useRef<string | undefined>(undefined);
+  const loaded = useRef<string | undefined>(undefined);
   const loadAgain = useRef<() => void>(() => {});
   useEffect(() => {
     if (url === undefined) return;
@@ -58,6 +59,7 @@ export function useResource<Value>(
       isLoading = false;
       if (signal.aborted) return;
       shown.current = url;
+      if (problem === undefined) loaded.current = url;
       setFailure(problem);
       redraw((count) => count + 1);
       const isTransient = problem?.code === "offline" || problem?.code === "unavailable";
@@ -76,6 +78,7 @@ export function useResource<Value>(
       stopRecovering();
     };
   }, [url, intervalMs, incremental]);
+  useKeptData(url === undefined || url === loaded.current ? undefined : cachedAt(url));
   const reload = useCallback(() => loadAgain.current(), []);
   return {
     value: url === undefined ? undefined : cachedResponse<Value>(url),

@@ -1,10 +1,10 @@
 // The state behind all scheduler pages, kept current by one event stream. The state outlives the
 // pages, so they render immediately when the user returns to them.
 
-import { useEffect } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import type { AgentView, EventView, WorkerView } from "../../../scheduler/commands/api/api.ts";
 import type { WatchEvents } from "../../../scheduler/commands/api/monitoring-api.ts";
-import { streamProblem } from "../lib/freshness.ts";
+import { confirmedAt, streamProblem, useKeptData } from "../lib/freshness.ts";
 import { session } from "../lib/request.ts";
 import { Store, useStore } from "../lib/store.ts";
 import { type ConnectionState, useEvents } from "../lib/use-events.ts";
@@ -23,6 +23,8 @@ export interface SchedulerState {
 
 const maxEvents = 500;
 const state = new Store<SchedulerState | undefined>(undefined);
+/** The browser's time until which a page has kept the state current. */
+let currentUntil: number | undefined;
 
 // Clear the state on sign-out, because the next user may not be allowed to see it.
 session.listen((view) => {
@@ -34,9 +36,13 @@ export function useScheduler(): {
   readonly state: SchedulerState | undefined;
   connection: ConnectionState;
 } {
+  const [hasSnapshot, setHasSnapshot] = useState(false);
   const connection = useEvents("/manage/watch", {
-    snapshot: ({ workers, agents, events }: WatchEvents["snapshot"]) =>
-      state.set({ workers: byName(workers), agents: byName(agents), events }),
+    snapshot({ workers, agents, events }: WatchEvents["snapshot"]) {
+      state.set({ workers: byName(workers), agents: byName(agents), events });
+      currentUntil = Date.now();
+      setHasSnapshot(true);
+    },
     worker: (worker: WatchEvents["worker"]) =>
       change(({ workers }) => ({ workers: withOne(workers, worker) })),
     "worker-gone": ({ name }: WatchEvents["worker-gone"]) =>
@@ -56,6 +62,11 @@ export function useScheduler(): {
     streamProblem.set(problem);
     return () => streamProblem.set(undefined);
   }, [problem]);
+  useEffect(
+    () => (hasSnapshot ? confirmedAt.listen((at) => (currentUntil = at)) : undefined),
+    [hasSnapshot],
+  );
+  useKeptData(known && !hasSnapshot ? currentUntil : undefined);
   return { state: connection === "forbidden" ? undefined : known, connection };
 }
 
