@@ -67,6 +67,8 @@ export interface MemberView {
     readonly errors: readonly string[];
   };
   readonly problem?: string;
+  /** True if `status` is absent only because the member has refused the viewer's token. */
+  readonly refusesSession?: boolean;
   /** Absent for etcd and earlier releases. A member without `status` may still report this. */
   readonly repair?: RepairReport;
   /** A name such as "Portal 0.6.0" or "etcd 3.7.3". Absent if it is not known. */

@@ -60,3 +60,13 @@ test("a slow status call does not distort the rates", async () => {
   const { ticks } = await monitor.view("", 0);
   expect(Object.values(ticks[1]!.members)).toMatchObject([{ "paused gc": 0.5 }]);
 });
+
+test("two viewers add no samples, even if a member refuses one of their tokens", async () => {
+  const { monitor } = monitorOf((token) => {
+    if (token !== "new") throw new PortalError(Status.UNAUTHENTICATED, "invalid token");
+  });
+  expect((await monitor.view("old", 0)).members).toMatchObject([{ refusesSession: true }]);
+  const { members, ticks } = await monitor.view("new", 0);
+  expect(members).toMatchObject([{ status: { term: 2 } }]);
+  expect(ticks).toHaveLength(1);
+});

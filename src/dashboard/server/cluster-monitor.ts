@@ -1,8 +1,11 @@
 // Polls every member's status and metrics every two seconds while the dashboard is open. Polling
 // continues for ten minutes after the last request, so the plots have data when the page is
-// reopened. The monitor has no credentials of its own and uses the token of the most recent viewer.
+// reopened. The monitor uses the token of the most recent viewer. A member forgets a simple token when it
+// restarts, or when the token has not been used there for a while. The monitor then tries its client's own
+// login, which reveals nothing new, because each viewer must be allowed to read a member's status.
 
 import { inRootContext } from "../../base/async/call-context.ts";
+import { errorText } from "../../base/error-text.ts";
 import {
   type HistorySample,
   historySteps,
@@ -101,8 +104,10 @@ export class ClusterMonitor {
     this.#lastViewedMs = systemClock.now();
     await this.#syncMembers(members);
     // A poll that is in flight may still use the previous token or list of members.
-    if (this.#needsPoll(token)) await this.#round;
-    if (this.#needsPoll(token)) await this.#poll();
+    if (!this.#timer || this.#unknownTo(token).length > 0) await this.#round;
+    // An additional sample would cover only a few milliseconds, so a running monitor takes none.
+    if (this.#timer) await Promise.all(this.#unknownTo(token).map((one) => pollStatus(one, token)));
+    else await this.#poll();
     const monitored = [...this.#members.values()];
     const leader = leaderOf([ownStatus, ...monitored.flatMap(({ status }) => status ?? [])]);
     return {
@@ -181,10 +186,10 @@ export class ClusterMonitor {
   }
 
   /** A poll that failed with another token, such as an expired one, says nothing about a member. */
-  #needsPoll(token: string): boolean {
+  #unknownTo(token: string): MonitoredMember[] {
     const isUnknown = ({ status, problem, refusedToken = token }: MonitoredMember) =>
       !status && (problem === undefined || refusedToken !== token);
-    return !this.#timer || [...this.#members.values()].some(isUnknown);
+    return [...this.#members.values()].filter(isUnknown);
   }
 
   #poll(): Promise<void> {
@@ -245,11 +250,10 @@ export class ClusterMonitor {
   }
 
   async #pollMember(monitored: MonitoredMember): Promise<void> {
-    const options = { token: this.#token, timeoutMs: pollTimeoutMs };
     const pages = monitored.client.endpoints.map((endpoint) => this.#metricsUrl(endpoint));
     const repair = this.#fetchRepair(monitored.client.endpoints[0] ?? "");
-    const [status, metrics] = await Promise.allSettled([
-      monitored.client.maintenance.status(options),
+    const [, metrics] = await Promise.allSettled([
+      pollStatus(monitored, this.#token),
       pages[0] === undefined
         ? Promise.reject(new Error("the member has no client URL"))
         : this.#fetchMetrics(pages[0]),
@@ -258,16 +262,25 @@ export class ClusterMonitor {
     monitored.release = monitored.repair
       ? releaseInReport(monitored.repair)
       : releaseInMetrics(metrics.status === "fulfilled" ? metrics.value.text : "");
-    monitored.status = status.status === "fulfilled" ? status.value : undefined;
-    monitored.problem =
-      status.status === "fulfilled" ? undefined : String((status.reason as Error).message);
-    monitored.refusedToken =
-      status.status === "rejected" && isAuthError(status.reason) ? options.token : undefined;
     monitored.reading =
       metrics.status === "fulfilled" && !isRepairing(monitored.repair)
         ? readMetrics(metrics.value.text, metrics.value.atMs)
         : undefined;
   }
+}
+
+/** Records the member's status, or the failure that the viewer's token has met. */
+async function pollStatus(monitored: MonitoredMember, token: string): Promise<void> {
+  const { maintenance } = monitored.client;
+  const options = { timeoutMs: pollTimeoutMs };
+  let failure: unknown;
+  const status = await maintenance.status({ ...options, token }).catch((error: unknown) => {
+    failure = error;
+    return isAuthError(error) ? maintenance.status(options).catch(() => undefined) : undefined;
+  });
+  monitored.status = status;
+  monitored.problem = status ? undefined : errorText(failure);
+  monitored.refusedToken = !status && isAuthError(failure) ? token : undefined;
 }
 
 /**
@@ -307,7 +320,7 @@ function memberView(
   all: readonly MonitoredMember[],
   leader: bigint | undefined,
 ): MemberView {
-  const { member, status, problem, repair, release } = monitored;
+  const { member, status, problem, refusedToken, repair, release } = monitored;
   return {
     id: idText(member.id),
     name: member.name,
@@ -316,6 +329,7 @@ function memberView(
     isLearner: member.isLearner,
     isLeader: leader === member.id,
     ...(problem !== undefined && { problem }),
+    ...(refusedToken !== undefined && { refusesSession: true }),
     ...(repair && { repair }),
     ...(release && { release }),
     ...(status && {

@@ -118,8 +118,6 @@ export class LoadCollector implements AsyncDisposable {
 
   /** Returns the reports by member ID, and for each address why its member may have none. */
   async #askAll({ header, members, ownToken }: Discovery, round: Round) {
-    const { windowMs, timeoutMs, signal, token = ownToken } = round;
-    const options = { windowMs, timeoutMs, signal, ...(token !== undefined && { token }) };
     const urls = [...members.flatMap(({ clientUrls }) => clientUrls), ...this.#client.endpoints];
     const endpoints = new Map(urls.map((url) => [addressOf(url), url]));
     await this.#keepOnly(endpoints);
@@ -128,7 +126,7 @@ export class LoadCollector implements AsyncDisposable {
     const [first, complete] = [withResolvers<void>(), withResolvers<void>()];
     const calls = [...endpoints].map(async ([address, url]) => {
       try {
-        const load = await this.#clientAt(url).maintenance.load(options);
+        const load = await readLoad(this.#clientAt(url), round, ownToken);
         // The member list of a gRPC proxy has no cluster ID.
         const isForeign = header.clusterId !== 0n && load.header.clusterId !== header.clusterId;
         problems.set(address, `${url} leads to another ${isForeign ? "cluster" : "member"}`);
@@ -161,6 +159,23 @@ export class LoadCollector implements AsyncDisposable {
 
 type Round = CollectOptions & { readonly graceMs: number; readonly signal: AbortSignal };
 
+/** A member that has restarted does not know the shared token, so its client then logs in itself. */
+async function readLoad(
+  client: Client,
+  { windowMs, timeoutMs, signal, token }: Round,
+  sharedToken: string | undefined,
+): Promise<MemberLoad> {
+  const read = (token?: string) =>
+    client.maintenance.load({ windowMs, timeoutMs, signal, ...(token !== undefined && { token }) });
+  if (token !== undefined || client.currentToken !== undefined) return read(token);
+  try {
+    return await read(sharedToken);
+  } catch (error) {
+    if (!hasReason(error, "invalidAuthToken")) throw error;
+    return read();
+  }
+}
+
 /** Reports whether a later attempt may succeed without any action by the user. */
 function isOutage(error: unknown): boolean {
   return isUnavailable(error) || isDeadlineExceeded(error);
@@ -185,5 +200,7 @@ function problemOf(
 function describeFailure(error: unknown): string {
   if (hasReason(error, "unimplemented"))
     return "it runs etcd or an older Portal, which do not report load";
+  if (hasReason(error, "invalidAuthToken"))
+    return "it has restarted or has expired your token; sign in again to include it";
   return (error as Error).message;
 }

@@ -42,3 +42,23 @@ test("a member that is out of service makes the cluster degraded", () => {
     problems: [expect.stringMatching(/^On m1, the member is out of service because its disk/)],
   });
 });
+
+function healthOf(...others: object[]) {
+  const members = [{ name: "m1", isLeader: true, status: { errors: [] } }, ...others];
+  return clusterHealth({ members, alarms: [] } as unknown as ClusterView);
+}
+
+test("a member that refuses the session is not called unreachable", () => {
+  expect(healthOf({ name: "m2", problem: "invalid token", refusesSession: true })).toMatchObject({
+    label: "Not fully checked",
+    problems: [expect.stringMatching(/^m2 is running.*sign in again/)],
+  });
+});
+
+test("warns of the next failure only while a quorum responds", () => {
+  const [up, down] = [{ status: { errors: [] } }, { name: "m", problem: "timed out" }];
+  expect(healthOf(up, down).problems.at(-1)).toMatch(/^If one more member fails/);
+  expect(healthOf(down, down).problems.at(-1)).toBe(
+    "The dashboard reaches 1 of 3 voters, and the cluster needs 2 to accept writes.",
+  );
+});

@@ -2,7 +2,7 @@
 
 import { outOfServicePrefix } from "../../../wire/errors.ts";
 import { describeDamage, isDamage, isRepairing, isWitness } from "../../../wire/repair-report.ts";
-import type { ClusterView } from "../../api.ts";
+import type { ClusterView, MemberView } from "../../api.ts";
 import type { Tone } from "../components/pill.tsx";
 
 export interface Health {
@@ -21,8 +21,8 @@ const alarmMessages: Readonly<Record<string, string>> = {
 
 export function clusterHealth({ members, alarms }: ClusterView): Health {
   const voters = members.filter(({ isLearner }) => !isLearner);
-  const unreachable = members.filter(({ status, repair }) => !status && !isRepairing(repair));
-  const reachableVoters = voters.filter(({ status, repair }) => status || isWitness(repair)).length;
+  const unreachable = members.filter((one) => !responds(one) && !isRepairing(one.repair));
+  const reachableVoters = voters.filter((one) => responds(one) || isWitness(one.repair)).length;
   const quorum = Math.floor(voters.length / 2) + 1;
   const problems = alarms.map(({ member, alarm }) => `${member} ${alarmMessages[alarm] ?? alarm}`);
   const damages = members.flatMap(({ name, repair }) =>
@@ -45,7 +45,13 @@ export function clusterHealth({ members, alarms }: ClusterView): Health {
       .filter((error) => error.startsWith(outOfServicePrefix))
       .map((error) => `On ${name}, ${error}. Clients can use the other members.`),
   );
-  problems.push(...disks, ...outages);
+  const unchecked = members
+    .filter(({ refusesSession }) => refusesSession)
+    .map(
+      ({ name }) =>
+        `${name} is running, but does not know your session. To see its status, sign out and sign in again.`,
+    );
+  problems.push(...disks, ...outages, ...unchecked);
   if (!members.some(({ isLeader }) => isLeader)) {
     problems.unshift("The cluster has no leader and cannot accept writes until one is elected.");
     return { tone: "bad", label: "No leader", problems };
@@ -55,10 +61,20 @@ export function clusterHealth({ members, alarms }: ClusterView): Health {
   if (damages.some(({ isBlocked }) => isBlocked))
     return { tone: "bad", label: isDamaged ? "Damaged" : "Waiting", problems };
   if (problems.length === 0) return { tone: "good", label: "Healthy", problems };
-  if (reachableVoters <= quorum && reachableVoters < voters.length) {
+  if (problems.length === unchecked.length)
+    return { tone: "warn", label: "Not fully checked", problems };
+  if (reachableVoters < quorum) {
+    problems.push(
+      `The dashboard reaches ${reachableVoters} of ${voters.length} voters, and the cluster needs ${quorum} to accept writes.`,
+    );
+  } else if (reachableVoters === quorum && reachableVoters < voters.length) {
     problems.push(
       "If one more member fails, the cluster will lose quorum and stop accepting writes.",
     );
   }
   return { tone: "warn", label: isDamaged ? "Repairing" : "Degraded", problems };
+}
+
+function responds({ status, refusesSession = false }: MemberView): boolean {
+  return status !== undefined || refusesSession;
 }

@@ -89,12 +89,12 @@ function MemberRow(props: {
 }
 
 function Role({
-  member: { status, isLeader, isLearner, repair },
+  member: { status, isLeader, isLearner, refusesSession, repair },
 }: {
   readonly member: MemberView;
 }) {
   if (isRepairing(repair)) return <Pill tone="warn">Repairing</Pill>;
-  if (!status) return <Pill tone="bad">Unreachable</Pill>;
+  if (!status && !refusesSession) return <Pill tone="bad">Unreachable</Pill>;
   if (isLeader) return <Pill tone="good">Leader</Pill>;
   return <Pill tone="quiet">{isLearner ? "Learner" : "Follower"}</Pill>;
 }
