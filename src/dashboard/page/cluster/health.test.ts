@@ -62,3 +62,13 @@ test("warns of the next failure only while a quorum responds", () => {
     "The dashboard reaches 1 of 3 voters, and the cluster needs 2 to accept writes.",
   );
 });
+
+test("refers clients to the other members only while a quorum responds", () => {
+  const errors = ["the member is out of service because it is cut off from the other members"];
+  const [sick, down] = [
+    { name: "m2", status: { errors } },
+    { name: "m", problem: "timed out" },
+  ];
+  expect(healthOf(sick, { status: { errors: [] } }).problems.join()).toContain("Clients can use");
+  expect(healthOf(sick, down, down).problems.join()).not.toContain("Clients can use");
+});

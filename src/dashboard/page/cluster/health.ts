@@ -40,10 +40,11 @@ export function clusterHealth({ members, alarms }: ClusterView): Health {
       .filter((error) => /^the disk is (slow|hung):/.test(error))
       .map((error) => `On ${name}, ${error}. Check that device or volume.`),
   );
+  const advice = reachableVoters < quorum ? "" : " Clients can use the other members.";
   const outages = members.flatMap(({ name, status }) =>
     (status?.errors ?? [])
       .filter((error) => error.startsWith(outOfServicePrefix))
-      .map((error) => `On ${name}, ${error}. Clients can use the other members.`),
+      .map((error) => `On ${name}, ${error}.${advice}`),
   );
   const unchecked = members
     .filter(({ refusesSession }) => refusesSession)
