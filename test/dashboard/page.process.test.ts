@@ -277,22 +277,25 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await expect.poll(() => page.getByRole("alert").count()).toBe(0);
   });
 
-  test.each(["Workers", "Leases"])("dates the banner by an earlier visit to %s", async (name) => {
-    const page = await open(name.toLowerCase());
+  test("dates the banner by the time at which each page was last current", async () => {
+    const page = await open("locks");
     const visit = async (name: string) => {
       await page.getByRole("link", { name, exact: true }).click();
       await page.getByRole("heading", { name, exact: true }).waitFor();
+      await expect.poll(() => page.locator(".loading").count()).toBe(0);
     };
-    await page.getByRole("heading", { name, exact: true }).waitFor();
-    await expect.poll(() => page.locator(".loading").count()).toBe(0);
-    await visit("Locks");
+    const history = page.waitForResponse(/cluster\/history/);
+    for (const name of ["Workers", "Leases", "Cluster"]) await visit(name);
+    await (await history).finished();
     await page.evaluate("Date.now = () => new Date(2099, 5, 1).getTime(); 0");
     for (const _ of [1, 2]) await page.waitForResponse(/quorum/);
     await page.route(/\/(api|manage)\//, (route) => route.abort());
-    const banner = () => page.locator(".stale-banner").innerText();
-    await expect.poll(banner).toContain("2099");
-    await visit(name);
-    await expect.poll(banner).not.toContain("2099");
+    const isRecent = async () => (await page.locator(".stale-banner").innerText()).includes("2099");
+    for (const name of ["Workers", "Cluster", "Leases", "Cluster"]) {
+      await visit(name);
+      await page.waitForEvent("requestfailed", (request) => request.url().endsWith("quorum"));
+      await expect.poll(isRecent).toBe(name === "Cluster");
+    }
     await page.unrouteAll({ behavior: "wait" });
   });
 

@@ -4,7 +4,7 @@
 import { session } from "./request.ts";
 
 const maxEntries = 100;
-const cache = new Map<string, { readonly value: unknown; readonly at: number }>();
+const cache = new Map<string, { readonly value: unknown; at: number }>();
 
 session.listen((view) => {
   if (view?.state === "signed-out") cache.clear();
@@ -14,9 +14,15 @@ export function cachedResponse<Value>(url: string): Value | undefined {
   return cache.get(url)?.value as Value | undefined;
 }
 
-/** Returns the browser's time when the cached response arrived. */
+/** Returns the browser's time when the cached response was last current. */
 export function cachedAt(url: string): number | undefined {
   return cache.get(url)?.at;
+}
+
+/** Records that a page has kept the cached response current until `at`. */
+export function confirmResponse(url: string, at = 0): void {
+  const cached = cache.get(url);
+  if (cached) cached.at = Math.max(cached.at, at);
 }
 
 export function cacheResponse(url: string, value: unknown): void {

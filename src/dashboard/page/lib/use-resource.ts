@@ -3,10 +3,10 @@
 // is hidden.
 
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
-import { probeProblem, useKeptData } from "./freshness.ts";
+import { confirmedAt, probeProblem, useKeptData } from "./freshness.ts";
 import { isPaused, onPauseChange } from "./polling.ts";
 import { RequestFailure, request } from "./request.ts";
-import { cachedAt, cachedResponse, cacheResponse } from "./response-cache.ts";
+import { cachedAt, cachedResponse, cacheResponse, confirmResponse } from "./response-cache.ts";
 
 const retryMs = 2_000;
 /** Delay before a reload that was requested while another load was in flight. */
@@ -72,6 +72,7 @@ export function useResource<Value>(
     const stopRecovering = probeProblem.listen((problem) => problem === undefined && load());
     void load();
     return () => {
+      if (loaded.current === url) confirmResponse(url, confirmedAt.value);
       controller.abort();
       clearTimeout(timer);
       stopListening();
