@@ -4,7 +4,11 @@ import { createInterface } from "node:readline";
 import { Etcd3 } from "etcd3";
 import { ConnectionPool } from "etcd3/lib/connection-pool.js";
 
-const ttlSeconds = 10;
+/**
+ * The client renews after a third of the TTL, and moves when a member that is cut off fails that renewal
+ * after 7 s. With a TTL of 10 s, the load during the first renewal would decide whether that is in time.
+ */
+const ttlSeconds = 12;
 /** @type {Map<string, Etcd3>} */
 const clients = new Map();
 /** @type {Record<string, (key: string, endpoints: string[]) => Promise<unknown>>} */
