@@ -91,6 +91,16 @@ test("an empty variable adds no undeclared name to a strict schema", async () =>
   expect((await open([env({ A_MY_X: "" })], schema)).tree).toEqual({ myX: 5 });
 });
 
+test.each([z.object, z.strictObject])(
+  "an empty variable still supplies a required group",
+  async (object) => {
+    const schema = object({ db: object({ poolSize: z.number().default(5) }) });
+    expect((await open([env({ A_DB_POOL_SIZE: "" })], schema)).tree).toEqual({
+      db: { poolSize: 5 },
+    });
+  },
+);
+
 test("an empty variable still clears a value of an earlier source", async () => {
   const { tree } = await open([{ myX: "a" }, env({ A_MY_X: "" })], z.object({ myX: z.string() }));
   expect(tree).toEqual({ myX: "" });

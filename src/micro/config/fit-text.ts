@@ -20,7 +20,7 @@ export function fitText(placed: PlacedText, root: readonly Shape[]): readonly Se
   const inPlace = value === placed.value ? placed : { path, value };
   const isKept = shapes.length > 0;
   // Compose passes an unset variable as an empty one, which must not replace the schema's default.
-  if (text === "") return isKept ? [inPlace] : [];
+  if (text === "") return isKept ? [inPlace] : emptyGroup(path, root);
   const declared = isKept && placed.isKnown ? undefined : declaredPath(placed, root);
   if (declared === undefined || declared.every((name, at) => name === path[at])) return [inPlace];
   const renamed = {
@@ -29,6 +29,15 @@ export function fitText(placed: PlacedText, root: readonly Shape[]): readonly Se
   };
   // If the schema keeps undeclared names, the program may read either path.
   return isKept ? [inPlace, renamed] : [renamed];
+}
+
+/**
+ * Shortens an undeclared path to its declared group. A strict schema would refuse the rest of the path,
+ * but the schema may require the group.
+ */
+function emptyGroup(path: readonly string[], root: readonly Shape[]): Setting[] {
+  const depth = path.findIndex((_, at) => shapesAt(root, path.slice(0, at + 1)).length === 0);
+  return depth > 0 ? [{ path: path.slice(0, depth), value: {} }] : [];
 }
 
 /** Returns the path of the schema's setting that a text names, if there is one. */
