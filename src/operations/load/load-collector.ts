@@ -201,6 +201,6 @@ function describeFailure(error: unknown): string {
   if (hasReason(error, "unimplemented"))
     return "it runs etcd or an older Portal, which do not report load";
   if (hasReason(error, "invalidAuthToken"))
-    return "it has restarted or has expired your token; sign in again to include it";
+    return "it does not know your token, for example after a restart; sign in again to include it";
   return (error as Error).message;
 }
